@@ -67,6 +67,8 @@ async function runVitest(
     process.execPath,
     [
       ...["--conditions=@coatcheck/source", vitest, "run", "--config", "test/vitest.config.ts"],
+      // Kept by a file's content, so that only the mutated one is compiled again.
+      "--experimental.fsModuleCache",
       ...["--reporter=json", `--outputFile=${reportFile}`, ...options, ...tests],
     ],
     {

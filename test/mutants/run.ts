@@ -35,6 +35,7 @@ const MUTANT_MS_MAX = 120_000;
 const UNTOUCHED_MS_MAX = 900_000;
 /** One red test is enough, unless it is the very first: then others have to show that they run. */
 const FIRST_FAILURE = ["--bail=1"];
+const FIRST_PASS = ["--reporter=./test/mutants/red-and-green.ts"];
 /** A test that waits for what a mutant keeps from happening is red after this, not after a minute. */
 const IMPATIENT = ["--testTimeout=10000"];
 /** A test that is red once on a busy machine says nothing of the mutants. */
@@ -46,7 +47,7 @@ const FILE_WIDTH = 40;
 
 /** The mutants to try. */
 interface Selection {
-  /** Text in their names. */
+  /** Text in their names, or the beginning of the paths of their files. */
   readonly only: string;
   /** One of so many parts of them, from 1 on. */
   readonly part: { readonly number: number; readonly of: number };
@@ -100,7 +101,8 @@ function changedSince(revision: string): ReadonlySet<string> {
 /** Those of touched files come first, because time may end before the others are tried. */
 function select({ only, part, touched, byFaults }: Selection): readonly Mutant[] {
   const named = loadMutants().filter(
-    ({ name, faults }) => name.includes(only) && (!byFaults || faults !== undefined),
+    ({ name, file, faults }) =>
+      (name.includes(only) || file.startsWith(only)) && (!byFaults || faults !== undefined),
   );
   return [
     ...named.filter(({ file }) => touched.has(file)),
@@ -188,7 +190,8 @@ async function judgeByTests(
   // On a busy machine another guard may step in, such as that of a late Sync for a dead call.
   if (quick.failed === 0) quick = await runTests(quickRun);
   if (quick.failed === 0) return { kind: "survived" };
-  const { passed, titles } = quick.passed > 0 ? quick : await runTests(run);
+  const { passed, titles } =
+    quick.passed > 0 ? quick : await runTests({ ...run, options: [...IMPATIENT, ...FIRST_PASS] });
   const isRunning =
     passed > 0 || (await runTests({ ...run, tests: [broadTestOf(mutant)] })).passed > 0;
   return isRunning

@@ -15,6 +15,8 @@ import type { Mutant } from "./mutant.js";
 
 const WORKSPACES = ["proto", "client", "server"];
 const COPIED = [...WORKSPACES, "demo", "scripts", "test", "package.json", "tsconfig.json"];
+/** The modules and caches that each copy has for itself. */
+const UNSHARED = new Set(["@coatcheck", ".vite", ".vite-temp", ".experimental-vitest-cache"]);
 
 /** A copy whose own workspaces stand where `@coatcheck/*` is looked up. */
 export function copyTree(): string {
@@ -45,7 +47,7 @@ function linkModules(from: string, to: string): void {
   }
   mkdirSync(to);
   for (const name of names) {
-    if (name !== "@coatcheck" && name !== ".vite" && name !== ".vite-temp") {
+    if (!UNSHARED.has(name)) {
       symlinkSync(join(from, name), join(to, name));
     }
   }

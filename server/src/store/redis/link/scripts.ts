@@ -54,11 +54,23 @@ export interface ScriptCall {
   readonly args: readonly (string | number | Buffer)[];
 }
 
+const SOURCES = new Map<ScriptName, string>();
+
+/**
+ * Returns the source of a script. It is read once: a reconnect does not wait for the disk, and does
+ * not pick up the scripts of a version that was installed over this one.
+ */
+export function loadScript(name: ScriptName): string {
+  const source = SOURCES.get(name) ?? readScript(name);
+  SOURCES.set(name, source);
+  return source;
+}
+
 /**
  * Reads a script with its libraries. What comes after the base is a function of its own; a script
  * without the base asks nothing of a partition, and its reply is bare.
  */
-export function loadScript(name: ScriptName): string {
+function readScript(name: ScriptName): string {
   const source = readFileSync(new URL(`${name}.lua`, LUA_DIR), "utf8");
   if (!source.includes(BASE)) return source;
   const wrapped = source.replace(BASE, `${BASE}\nlocal function script()`);
