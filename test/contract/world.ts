@@ -12,7 +12,7 @@ import type { RequestRecord } from "#server/store/commands/request.js";
 import type { RevocationCause } from "#server/store/commands/revocation-cause.js";
 import type { RevokeDeviceCommand } from "#server/store/commands/revoke-device.js";
 import type { RevokeScopeResult } from "#server/store/commands/revoke-scope.js";
-import type { RevokeResult } from "#server/store/commands/revoke-session.js";
+import type { RevokeCommand, RevokeResult } from "#server/store/commands/revoke-session.js";
 import type { RotateCommand, RotateResult } from "#server/store/commands/rotate-session.js";
 import type { UpdateCommand, UpdateResult } from "#server/store/commands/update-session.js";
 import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.js";
@@ -259,13 +259,7 @@ export class World {
 
   async revoke(
     ticket: Pick<Ticket, "sessionId">,
-    overrides: {
-      readonly presentedDigest?: string;
-      readonly cause?: RevocationCause;
-      readonly request?: RequestRecord;
-      readonly eventId?: string;
-      readonly audit?: AuditOrigin;
-    } = {},
+    overrides: Partial<RevokeCommand> = {},
   ): Promise<RevokeResult> {
     return await this.store.sessions.revoke({
       sessionId: ticket.sessionId,

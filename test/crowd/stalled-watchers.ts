@@ -34,7 +34,7 @@ const BACKLOG = 300;
 /** B-11: 64 MB for a thousand. That is one message of 32 KiB, and as much for a connection. */
 const GROWTH_MAX_KIB = 64;
 /** A stream is reset a second after L. What is above is for a busy machine: without the guard none is. */
-const CUT_FACTOR_MAX = 6;
+const CUT_FACTOR_MAX = 1.5;
 /** Healthy watchers hear as late as before. What is above is more than the noise of a machine. */
 const LATENESS_FACTOR_MAX = 3;
 
@@ -111,7 +111,7 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
       name: "cut",
       value:
         `${String(cut)} streams, ${String(otherwise)} ended otherwise; ` +
-        `the slowest after ${formatSeconds(cutAfterMs)}, L is ${formatSeconds(BOUND_MS)}`,
+        `the slowest reset after ${formatSeconds(cutAfterMs)}, L is ${formatSeconds(BOUND_MS)}`,
       isWithin: cutAfterMs <= CUT_FACTOR_MAX * BOUND_MS,
     },
     compareLateness(healthy, { stalledAtMs, cutAtMs, healedAtMs }),

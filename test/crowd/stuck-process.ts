@@ -29,7 +29,7 @@ export interface StuckReport {
   readonly cut: number;
   /** The streams that ended in any other way. */
   readonly otherwise: number;
-  /** The longest time from the opening of a stream to its reset. */
+  /** The longest time from the first answer on a stream to its reset. */
   readonly cutAfterMs: number;
 }
 
@@ -50,9 +50,13 @@ for (let index = 0; index < orders.watchers; index += 1) {
 }
 
 function open(readsFirst: boolean): void {
-  const sinceMs = sharedMs();
+  let sinceMs = sharedMs();
   const windowBytes = readsFirst ? FIRST_MESSAGE_BYTES : 0;
   const watch = new StuckWatch(orders.address, { windowBytes, request });
+  // Until then it waits for its turn among a thousand that connect, and has nothing to read.
+  watch.onAnswer(() => {
+    sinceMs = sharedMs();
+  });
   counts.open += 1;
   watch.resetCode().then(
     (code) => {

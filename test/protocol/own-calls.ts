@@ -76,7 +76,7 @@ function revoke(words: Words, cast: Cast): readonly OwnMutation[] {
   const revision = words.revision("at");
   const reply: RevokeReply = {
     ...DONE,
-    found: revision !== undefined,
+    found: !words.has("no-record") && revision !== undefined,
     alreadyRevoked: words.has("already"),
     revision,
     recoveredAs: words.names("recovered-as").map((name) => cast.find(name).sessionId)[0],

@@ -96,7 +96,7 @@ describe("a service of one tenant", () => {
         { ...(await failure(acme.get(sessionId))), metadata: {} },
         { ...(await failure(acme.update({ sessionId }))), metadata: {} },
         await acme.touch([{ sessionId, tokenSha256, idleFor: undefined }]),
-        await acme.revoke({
+        await acme.revokeFromHead({
           reason: RevocationReason.ADMIN,
           target: { $case: "sessionId", value: sessionId },
         }),
@@ -191,10 +191,10 @@ describe("a request id of another tenant", () => {
       }
       // With what the other tenant sent, and with something else: neither "again" nor "reused".
       for (const reason of [RevocationReason.ADMIN, RevocationReason.ACCOUNT_DISABLED]) {
-        expect(await acme.revoke({ reason, target, requestId: "revoke" })).toMatchObject({
+        expect(await acme.revokeFromHead({ reason, target, requestId: "revoke" })).toMatchObject({
           found: false,
           alreadyRevoked: false,
-          revision: undefined,
+          revision: { sequence: 1n },
         });
       }
     }

@@ -141,11 +141,14 @@ describe("BatchRevokeSessions", () => {
 
     const revoked = await api.batchRevoke(request);
     const again = await api.batchRevoke(request);
+    const { heads } = await api.sync();
 
     expect(revoked).toMatchObject({ revoked: 2, alreadyRevoked: 0, notFound: 2 });
     expect(revoked.achieved).toBe(Propagation.COMMITTED);
     expect(revoked.effectiveWithin).toBeDefined();
-    expect(again).toMatchObject({ revoked: 0, alreadyRevoked: 2, revisions: revoked.revisions });
+    expect(again).toMatchObject({ revoked: 0, alreadyRevoked: 2, notFound: 2 });
+    expect(again.revisions).toHaveLength(new Set(sessionIds.map((id) => id.slice(0, 2))).size);
+    expect(heads).toEqual(expect.arrayContaining(again.revisions));
     expect(await outcome(first)).toBe(ValidationOutcome.REVOKED);
     expect(await outcome(other)).toBe(ValidationOutcome.VALID);
     const kept = await api.validate(stranger.token, { tenantId: `${tenantId}-b` });

@@ -37,13 +37,19 @@ async function callAll(
   return [
     { ...(await failure(api.get(named.sessionId, condition))), metadata: {} },
     { ...(await failure(api.update({ sessionId: named.sessionId, ...condition }))), metadata: {} },
-    await api.revoke({ target: { $case: "sessionId", value: named.sessionId }, ...condition }),
-    await api.revoke({ target: { $case: "ownedSessionId", value: named.sessionId }, ...condition }),
+    await api.revokeFromHead({
+      target: { $case: "sessionId", value: named.sessionId },
+      ...condition,
+    }),
+    await api.revokeFromHead({
+      target: { $case: "ownedSessionId", value: named.sessionId },
+      ...condition,
+    }),
     {
       ...(await failure(api.update({ ownedSessionId: named.sessionId, ...condition }))),
       metadata: {},
     },
-    await api.revoke({ target: { $case: "token", value: named.token }, ...condition }),
+    await api.revokeFromHead({ target: { $case: "token", value: named.token }, ...condition }),
     ...(condition.subject === undefined
       ? [
           await api.touch([{ sessionId: named.sessionId, tokenSha256, tenantId }]),

@@ -178,6 +178,17 @@ export class SessionApi {
     return await invoke(revoke, { ...RevokeSessionRequest.create(), ...request }, options);
   }
 
+  /** Revokes, and counts the revision from the head before, so that two answers can be compared. */
+  async revokeFromHead(request: Partial<RevokeSessionRequest>): Promise<RevokeSessionResponse> {
+    const { heads } = await this.sync();
+    const { revision, ...answer } = await this.revoke(request);
+    const before = heads.find(({ partition }) => partition === revision?.partition)?.sequence ?? 0n;
+    return {
+      ...answer,
+      revision: revision && { ...revision, sequence: revision.sequence - before },
+    };
+  }
+
   async revokeSubject(
     request: Partial<RevokeSubjectSessionsRequest> = {},
     options: Partial<CallOptions> = {},

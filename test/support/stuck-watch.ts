@@ -41,6 +41,11 @@ export class StuckWatch {
     this.#stream.end(grpcMessage(request ?? Buffer.alloc(0)));
   }
 
+  /** Calls back when the server begins to answer. Headers pass whatever the window. */
+  onAnswer(listener: () => void): void {
+    this.#stream.once("response", listener);
+  }
+
   /** The HTTP/2 code that the server reset the stream with, once it has. */
   async resetCode(): Promise<number | undefined> {
     await this.#closed;

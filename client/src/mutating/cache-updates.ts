@@ -62,7 +62,7 @@ export function afterRecover(sessionId: string, reply: RecoverReply): readonly O
 /**
  * Tells that a session was ended by this call, and in place of one that was recovered the one that
  * went on for it. If an earlier call had ended it, only the authority knows the reason, so what is
- * cached is marked as out of date.
+ * cached is marked as out of date. So is a session of which the authority has no record.
  */
 export function afterRevoke(
   named: string,
@@ -70,9 +70,9 @@ export function afterRevoke(
   end: SessionEnd,
 ): readonly OwnMutation[] {
   const { revision, recoveredAs: sessionId = named } = reply;
-  if (!reply.found || !isSessionId(sessionId)) return [];
-  if (revision === undefined) return [{ kind: "uncertain", sessionId }];
-  if (reply.alreadyRevoked) return [{ kind: "changed", sessionId, revision }];
+  if (!isSessionId(sessionId)) return [];
+  if (revision === undefined) return reply.found ? [{ kind: "uncertain", sessionId }] : [];
+  if (reply.alreadyRevoked || !reply.found) return [{ kind: "changed", sessionId, revision }];
   return [{ kind: "revoked", sessionId, revision, end }];
 }
 

@@ -33,7 +33,7 @@ export interface RevocationEvent {
   readonly target: EventTarget;
   /** Of a `revoked` event on more than one session: what was issued before it has ended. */
   readonly cutoff: Revision | undefined;
-  /** Empty for `all`. */
+  /** Empty where it concerns every tenant: for `all`, and for a session of which nobody knows it. */
   readonly tenantId: string;
   readonly reason: RevocationReason;
   readonly initiatingEntity: InitiatingEntity;

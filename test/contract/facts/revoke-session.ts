@@ -105,16 +105,45 @@ export function describeRevoke(fact: Fact): void {
     fact("with an unknown secret is not found and changes nothing", async (world) => {
       const session = await world.create();
 
-      expect(await world.revoke(session, { presentedDigest: freshDigest() })).toEqual({
+      expect(
+        await world.revoke(session, { presentedDigest: freshDigest(), tellsCaches: true }),
+      ).toEqual({
         kind: "not-found",
       });
       expect(await world.outcome(session)).toBe("valid");
       expect(await world.events()).toEqual([]);
     });
 
-    fact("of an unknown session is not found", async (world) => {
-      expect(await world.revoke(world.createCommand())).toEqual({ kind: "not-found" });
+    fact("of an unknown session finds no record", async (world) => {
+      expect(await world.revoke(world.createCommand())).toEqual({ kind: "no-record" });
+      expect(await world.events()).toEqual([]);
     });
+
+    fact("has caches ask anew about a session without a record, R1", async (world) => {
+      const { sessionId } = world.createCommand();
+
+      const { revision } = mustBe(await world.revoke({ sessionId }, { tellsCaches: true }), "told");
+
+      expect(await world.events()).toMatchObject([
+        { revision, kind: "changed", target: { kind: "session", sessionId }, tenantId: "" },
+      ]);
+    });
+
+    fact(
+      "tells of another tenant's session as of none, and only its own tenants, S-28",
+      async (world) => {
+        const foreign = await world.create();
+        const precondition = { tenantIds: ["globex", "initech"] };
+
+        for (const session of [foreign, world.createCommand()]) {
+          mustBe(await world.revoke(session, { precondition, tellsCaches: true }), "told");
+        }
+
+        const told = (await world.events()).map(({ tenantId }) => tenantId);
+        expect(told).toEqual(["globex", "initech", "globex", "initech"]);
+        expect(await world.outcome(foreign)).toBe("valid");
+      },
+    );
 
     fact("takes an expired session, which could be recovered otherwise", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 1_000 } });

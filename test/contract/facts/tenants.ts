@@ -54,7 +54,7 @@ export function describeTenants(fact: Fact): void {
     fact("is not found by a revocation, which changes nothing", async (world) => {
       const session = await world.create();
 
-      expect(await revoke(world, session, { precondition: FOREIGN })).toBe("not-found");
+      expect(await revoke(world, session, { precondition: FOREIGN })).toBe("no-record");
 
       expect(await world.outcome(session)).toBe("valid");
       expect(await world.events()).toEqual([]);
@@ -66,7 +66,7 @@ export function describeTenants(fact: Fact): void {
       await revoke(world, session, { ...repeatable, precondition: OWN });
 
       expect(await revoke(world, session, { ...repeatable, precondition: FOREIGN })).toBe(
-        "not-found",
+        "no-record",
       );
       expect(await revoke(world, session, { ...repeatable, precondition: OWN })).toBe("revoked");
     });
@@ -153,7 +153,7 @@ export function describeTenants(fact: Fact): void {
 
         // Nobody knows any more whose it was, so a caller of some tenants is told nothing.
         for (const precondition of [FOREIGN, OWN]) {
-          expect(await revoke(world, session, { ...revoked, precondition })).toBe("not-found");
+          expect(await revoke(world, session, { ...revoked, precondition })).toBe("no-record");
           expect(
             await world.tryRotate(session, "login", { ...rotated, precondition }),
           ).toMatchObject({
@@ -239,7 +239,7 @@ export function describeTenants(fact: Fact): void {
       for (const precondition of [MALLORY, NOBODY]) {
         expect(await read(world, session, precondition)).toBe("nothing");
         expect((await world.update(session, { precondition })).kind).toBe("not-found");
-        expect(await revoke(world, session, { precondition })).toBe("not-found");
+        expect(await revoke(world, session, { precondition })).toBe("no-record");
       }
       expect(await world.events()).toEqual([]);
 
@@ -253,7 +253,7 @@ export function describeTenants(fact: Fact): void {
       const namesake = { tenantIds: ["globex"], subject: SUBJECT };
 
       expect(await read(world, session, namesake)).toBe("nothing");
-      expect(await revoke(world, session, { precondition: namesake })).toBe("not-found");
+      expect(await revoke(world, session, { precondition: namesake })).toBe("no-record");
       const either = { tenantIds: ["globex", TENANT], subject: SUBJECT };
       expect(await read(world, session, either)).toBe("active");
     });
@@ -267,7 +267,7 @@ export function describeTenants(fact: Fact): void {
 
       const update = await world.update(session, { ...updated, precondition: MALLORY });
       expect(update.kind).toBe("not-found");
-      expect(await revoke(world, session, { ...revoked, precondition: MALLORY })).toBe("not-found");
+      expect(await revoke(world, session, { ...revoked, precondition: MALLORY })).toBe("no-record");
       expect(await revoke(world, session, { ...revoked, precondition: ALICE })).toBe("revoked");
     });
 
@@ -275,7 +275,7 @@ export function describeTenants(fact: Fact): void {
       const anonymous = await world.create({ subject: "" });
 
       expect(await read(world, anonymous, ALICE)).toBe("nothing");
-      expect(await revoke(world, anonymous, { precondition: ALICE })).toBe("not-found");
+      expect(await revoke(world, anonymous, { precondition: ALICE })).toBe("no-record");
       expect(await read(world, anonymous, NOBODY)).toBe("active");
       expect(await revoke(world, anonymous, { precondition: NOBODY })).toBe("revoked");
     });

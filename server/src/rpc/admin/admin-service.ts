@@ -10,6 +10,7 @@ import type { Revision } from "../../session/revision.js";
 import type { IncidentMode } from "../../store/incident.js";
 import type { Store } from "../../store/store.js";
 import type { CallEnvironment } from "../calls/call-environment.js";
+import type { TellingEnvironment } from "../calls/tell-caches.js";
 import { unary } from "../calls/unary.js";
 import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
@@ -52,6 +53,7 @@ interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
   readonly store: Store;
   readonly counters: RevokingEnvironment["counters"];
   readonly waits: RevokingEnvironment["waits"];
+  readonly rates: TellingEnvironment["rates"];
   readonly stats: () => Promise<AuthorityStats>;
 }
 
@@ -60,8 +62,8 @@ export function createAdminService(
   environment: AdminEnvironment,
   calls: CallEnvironment,
 ): AdminServiceServer {
-  const { store, counters, waits } = environment;
-  const revoking = { store: store.sessions, counters, waits };
+  const { store, counters, waits, rates } = environment;
+  const revoking = { store: store.sessions, counters, waits, rates };
   return {
     getStats: unary(calls, async (request) => {
       enforceRules(GET_STATS_RULES, request);

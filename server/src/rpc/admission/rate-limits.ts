@@ -33,9 +33,9 @@ import { isAddress } from "./caller-key.js";
  * next call instead would let anybody with a browser lock the users of a site
  * out, by sending it garbage, and one user, by sending garbage with his id.
  *
- * A revocation of a subject without sessions ends nothing, and is an event all the same. There
- * are as many such subjects as whoever floods can invent, and their events would push all others
- * out of the log.
+ * A revocation of a subject without sessions, or of a session without a record, ends nothing and is
+ * an event all the same. There are as many of them as whoever floods can invent, and their events
+ * would push all others out of the log.
  */
 
 /** The limits that are rates, each for one window. 0: no limit. */
@@ -147,11 +147,11 @@ export class RateLimits {
   }
 
   /**
-   * Counts a revocation of a subject that has no sessions; rejects with RATE_LIMITED where it is
-   * one too many.
+   * Counts the events of a revocation that ends nothing; rejects with RATE_LIMITED where they are
+   * too many.
    */
-  async admitEmptyRevocation(caller: string): Promise<void> {
-    await this.#consume("emptyRevocationsPerCallerMax", this.#keyOf(caller));
+  async admitEmptyRevocation(caller: string, events = 1): Promise<void> {
+    await this.#consume("emptyRevocationsPerCallerMax", this.#keyOf(caller), events);
   }
 
   #keyOf(caller: string): string | number {
@@ -162,9 +162,9 @@ export class RateLimits {
     return hashParts(this.#secret, ...parts).readUInt32BE(0) & SLOT_MASK;
   }
 
-  async #consume(name: RateName, key: string | number): Promise<void> {
+  async #consume(name: RateName, key: string | number, points = 1): Promise<void> {
     try {
-      await this.#limiters[name]?.consume(key);
+      await this.#limiters[name]?.consume(key, points);
     } catch (error) {
       if (!(error instanceof RateLimiterRes)) throw error;
       this.#refuse(name, error);

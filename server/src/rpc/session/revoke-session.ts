@@ -9,6 +9,7 @@ import { parseToken, tokenDigest } from "../../session/token.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
+import { tellCaches } from "../calls/tell-caches.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { REVOKE_RULES } from "../rules/termination-rules.js";
 import { toWireRevision } from "../wire/convert.js";
@@ -33,7 +34,7 @@ export async function revokeSession(
   if (target === undefined) {
     return NOT_FOUND;
   }
-  const step = environment.store.revoke({
+  const command = {
     ...target,
     precondition: preconditionOf(caller, request),
     cause: causeOf(request),
@@ -45,22 +46,25 @@ export async function revokeSession(
     }),
     eventId: randomBase62(22),
     audit: origin,
-  });
-  const result = refuseReusedId(await step);
+  };
+  let result = refuseReusedId(await environment.store.revoke(command));
+  if (result.kind === "no-record") {
+    result = refuseReusedId(await tellCaches(environment, command, context.callerKey));
+  }
   if (result.kind === "revoked") {
     environment.counters.countEvents(1);
     environment.counters.countEnded(causeOf(request).reason, 1);
   }
-  if (result.kind === "not-found") {
+  if (result.kind === "not-found" || result.kind === "no-record") {
     return NOT_FOUND;
   }
   const { revision, leaseMaxMs } = result;
   const committed = { revisions: [revision], leaseMaxMs };
   return {
-    found: true,
+    found: result.kind !== "told",
     alreadyRevoked: result.kind === "already-revoked",
     revision: toWireRevision(revision),
-    recoveredSessionId: result.recoveredAs ?? "",
+    recoveredSessionId: result.kind === "told" ? "" : (result.recoveredAs ?? ""),
     ...(await environment.waits.reach(request.propagation, committed, context)),
   };
 }

@@ -14,6 +14,12 @@ export interface RevokeCommand extends Audited, Conditional {
   readonly cause: RevocationCause;
   readonly request: RequestRecord | undefined;
   readonly eventId: string;
+  /**
+   * True: where no record meets the precondition, the caches of its tenants are told to ask
+   * anew about the session, by one CHANGED event for each; without tenants all caches are, by
+   * one. They may hold what a clock that went ahead has ended here, which is no event.
+   */
+  readonly tellsCaches?: boolean | undefined;
 }
 
 /** The result of a revocation. */
@@ -26,5 +32,10 @@ export type RevokeResult =
       /** The session that the named one had been recovered as, and that ended in its place. */
       readonly recoveredAs?: string | undefined;
     }
+  /** The session has no such token. */
   | { readonly kind: "not-found" }
+  /** There is no record of the session, or none that meets the precondition. */
+  | { readonly kind: "no-record" }
+  /** The same, and caches were told. */
+  | { readonly kind: "told"; readonly revision: Revision; readonly leaseMaxMs: number }
   | RequestIdReused;

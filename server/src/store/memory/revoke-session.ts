@@ -14,13 +14,16 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   const { leaseMaxMs } = partition;
   const record = partition.records.get(command.sessionId);
   if (isForeign(record, command.precondition)) {
-    return { kind: "not-found" };
+    return withoutRecord(partition, command, nowMs);
   }
   const known = partition.requests.recall(command.request, nowMs);
   if (known !== undefined) {
     return known.kind === "revoke" ? { ...known, kind: "revoked", leaseMaxMs } : REQUEST_ID_REUSED;
   }
-  if (record === undefined || !holdsToken(record, command.presentedDigest, nowMs)) {
+  if (record === undefined) {
+    return withoutRecord(partition, command, nowMs);
+  }
+  if (!holdsToken(record, command.presentedDigest, nowMs)) {
     return { kind: "not-found" };
   }
   const heir = findHeir(partition, record);
@@ -39,6 +42,19 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   const result = { revision, recoveredAs };
   partition.requests.remember(command.request, { kind: "revoke", ...result }, nowMs);
   return { kind: "revoked", ...result, leaseMaxMs };
+}
+
+function withoutRecord(
+  partition: MemoryPartition,
+  { sessionId, precondition, eventId, tellsCaches }: RevokeCommand,
+  atMs: number,
+): RevokeResult {
+  if (tellsCaches !== true) return { kind: "no-record" };
+  for (const [index, tenantId] of (precondition?.tenantIds ?? [""]).entries()) {
+    const change = { eventId: `${eventId}.${index + 1}`, trigger: undefined, atMs };
+    partition.appendChanged({ sessionId, tenantId }, change);
+  }
+  return { kind: "told", revision: partition.log.head, leaseMaxMs: partition.leaseMaxMs };
 }
 
 function holdsToken(record: MemoryRecord, digest: string | undefined, nowMs: number): boolean {

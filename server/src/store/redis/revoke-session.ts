@@ -25,6 +25,7 @@ export async function revokeSession(
       ...link.auditArgument(command.audit, command.cause.reasonAdmin),
       event: command.eventId,
       presented: command.presentedDigest,
+      tell: command.tellsCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
       ...encodePrecondition(command.precondition),
       ...encodeCause(command.cause),
     },
@@ -43,6 +44,14 @@ export async function revokeSession(
     }
     case "NOT_FOUND":
       return { kind: "not-found" };
+    case "NO_RECORD":
+      return { kind: "no-record" };
+    case "TOLD":
+      return {
+        kind: "told",
+        revision: decodeRevision(partitionOf(sessionId), reply.text(1)),
+        leaseMaxMs: reply.number(2),
+      };
     case "REUSED":
       return REQUEST_ID_REUSED;
     default:

@@ -235,7 +235,7 @@ export class PartitionTail {
     this.#environment.counters.eventsEncoded += 1;
     return {
       revision: event.revision,
-      tenantId: event.target.kind === "all" ? undefined : event.tenantId,
+      tenantId: event.tenantId === "" ? undefined : event.tenantId,
       bytes: this.#environment.codec.encodeEvent(event),
     };
   }

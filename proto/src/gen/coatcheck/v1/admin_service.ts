@@ -273,7 +273,10 @@ export interface BatchRevokeSessionsResponse {
   alreadyRevoked: number;
   /** The number that there are no records of, or only another tenant's. */
   notFound: number;
-  /** The latest revision at which any of them ended, in each partition that has some. */
+  /**
+   * The latest revision at which any of them ended, or caches were told to ask
+   * anew about one without a record, in each partition that has some.
+   */
   revisions: Revision[];
   /** The stage that the revocations have reached. */
   achieved: Propagation;

@@ -49,7 +49,7 @@ export const RevocationEventKind = {
   UNSPECIFIED: 0,
   /** REVOKED - The target has ended. */
   REVOKED: 1,
-  /** CHANGED - The target is alive, but what is known of it is out of date. */
+  /** CHANGED - Copies of the target are out of date: ask anew. */
   CHANGED: 2,
 } as const;
 
@@ -195,7 +195,10 @@ export interface RevocationEvent {
   cutoff?:
     | Revision
     | undefined;
-  /** The tenant it happened in. Empty for AllTarget. */
+  /**
+   * The tenant it happened in. Empty for AllTarget, and for a session without a
+   * record that a caller of every tenant revoked without naming one.
+   */
   tenantId: string;
   /** The reason for the revocation. */
   reason: RevocationReason;

@@ -645,7 +645,11 @@ export interface RevokeSessionResponse {
   found: boolean;
   /** It had been revoked before, at `revision`. */
   alreadyRevoked: boolean;
-  /** The revision of the REVOKED event. */
+  /**
+   * The revision of the REVOKED event. Where there is no record of such a
+   * session, that of a CHANGED event: a cache may hold what the store has
+   * forgotten, and asks anew. Such revocations have a rate (RATE_LIMITED).
+   */
   revision:
     | Revision
     | undefined;

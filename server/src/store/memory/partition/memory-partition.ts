@@ -162,7 +162,7 @@ export class MemoryPartition {
 
   /** Appends the event of a changed session. */
   appendChanged(
-    record: MemoryRecord,
+    record: Pick<MemoryRecord, "sessionId" | "tenantId">,
     change: Pick<NewEvent, "eventId" | "trigger" | "atMs">,
   ): Revision {
     return this.append({
