@@ -29,6 +29,12 @@ import { z } from "zod";
 
 import { readFixedLimits } from "./fixed-limits.js";
 
+/** The things that a call is weighed by, where they are not items. */
+const WEIGHED: Readonly<Record<string, string>> = {
+  pageSize: "entry of the page that is asked for",
+  days: "day",
+};
+
 type Command = ReturnType<typeof createProgram>;
 
 /** The tables of the documents, by the name in their marker. */
@@ -225,7 +231,7 @@ function weightsTable(): string {
         code(method.charAt(0).toUpperCase() + method.slice(1)),
         typeof weight === "number"
           ? String(weight)
-          : `${weight.each} for each ${weight.of === "items" ? "item" : "entry of the page that is asked for"}`,
+          : `${weight.each} for each ${WEIGHED[weight.of] ?? "item"}`,
       ]),
   );
 }

@@ -78,6 +78,8 @@ const SHELVES: readonly Shelf[] = [
       "append-denied": BESIDE_INTERFACE,
       "read-audit": BESIDE_INTERFACE,
       "set-incident": BESIDE_INTERFACE,
+      "export-archive": BESIDE_INTERFACE,
+      "read-statistics": BESIDE_INTERFACE,
       "measure-partition": BESIDE_INTERFACE,
     },
     more: {
@@ -98,6 +100,7 @@ const SHELVES: readonly Shelf[] = [
     more: {
       "audit.ts": "the entries that all operations leave",
       "audit-export.ts": "the second sink's half of read-audit",
+      "audit-expiries.ts": "the entries that expiries leave",
       "audit-shares.ts": "who gives way in a full audit trail",
       "clock.ts": "the time of a partition while its clock is set, in all operations",
       "device-limit.ts": "the limit of a subject's sessions on one device",

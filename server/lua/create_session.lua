@@ -6,7 +6,7 @@
 -- ARGV[1…2]  as lib/log.lua says
 -- ARGV[3]  JSON: partition, request, arguments, event; id, token, nonce, recovery;
 --          tenant, client, subject (digests; no subject: anonymous), tenant_id,
---          subject_id; audit; device, bind, ip, agent; aal, amr, auth (the ms
+--          subject_id; audit, audit_max; device, bind, ip, agent; aal, amr, auth (the ms
 --          since the authentication); idle, absolute,
 --          touch, grace, window, retention (ms), max, action, device_max, device_action;
 --          share (most sessions of the tenant in this partition, absent: any number);
@@ -20,9 +20,9 @@
 --                 evicted, and "repeated" or "new"
 --   "MORE"        the number of sessions that this step evicted, and the progress: there
 --                 was more to do than one step may, and the call has to be made again
---   "LIMIT"       the number of sessions that count; nothing written
---   "DEVICE_FULL" the number of the subject's sessions on the device; nothing written
---   "TENANT_FULL" the tenant has its share of sessions; nothing written
+--   "LIMIT"       the number of sessions that count; only counted
+--   "DEVICE_FULL" the number of the subject's sessions on the device; only counted
+--   "TENANT_FULL" the tenant has its share of sessions; only counted
 --   "SUPERSEDED"  id: created before, and its token cannot be handed out any more
 --   "REUSED"      the request id was used for something else
 --   "CLAIMED"     id: a session that another call created under the same claim, and
@@ -60,7 +60,10 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/token_reuse.lua
 -- @include lib/session_limit.lua
 -- @include lib/index.lua
+-- @include lib/statistics.lua
+-- @include lib/archive.lua
 -- @include lib/end.lua
+-- @include lib/expiry.lua
 -- @include lib/settling.lua
 -- @include lib/revoke.lua
 -- @include lib/request.lua
@@ -164,6 +167,10 @@ local function clear_away()
   end
 end
 
+local function tally_rejection()
+  tally(command.tenant, { rejected = 1 }, 0, '')
+end
+
 -- Asks for another step, after one that evicted some.
 local function go_on(evicted)
   redis.call('HSET', head_key, 'now', text(now))
@@ -177,9 +184,11 @@ end
 local subject = { max = max, action = command.action }
 local leaving, is_device_full = apply_both_limits(live, found.on_device, subject, device)
 if is_device_full then
+  tally_rejection()
   return { 'DEVICE_FULL', text(#found.on_device) }
 end
 if not leaving then
+  tally_rejection()
   return { 'LIMIT', text(found.counted - #gone - #waiting) }
 end
 -- Asked before anything is ended for a session that cannot be written.
@@ -205,6 +214,7 @@ if command.share then
     -- Not for what a cutoff has ended already, once it is settled.
     local settling = progress.settled < SETTLING_STEPS_MAX and read_settling()
     if not settling then
+      tally_rejection()
       return { 'TENANT_FULL' }
     end
     settle_some(settling, settling.not_before)
@@ -258,7 +268,7 @@ audit({
   session = string.sub(KEYS[2], #prefix + 3), rev = place(),
 })
 redis.call('HSET', KEYS[2], unpack(fields))
-redis.call('PEXPIREAT', KEYS[2], text(kept_until))
+redis.call('PEXPIREAT', KEYS[2], text(kept_until + (has_archive() and ARCHIVE_GRACE_MS or 0)))
 
 -- The new id before the dead ones leave: an index that is never empty keeps its cutoff.
 local s = load_session(KEYS[2])
@@ -267,6 +277,7 @@ if command.subject ~= '' then
 end
 redis.call('ZADD', prefix .. 'x', text(next_deadline(s)), counted_member(s))
 count(s.tenant)
+tally(s.tenant, { created = 1 }, 1, s.subject)
 clear_away()
 if recovered then
   hand_over(recovered, s)

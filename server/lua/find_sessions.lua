@@ -26,6 +26,8 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
 -- @include lib/index.lua
+-- @include lib/statistics.lua
+-- @include lib/archive.lua
 -- @include lib/end.lua
 
 -- The names that one step of the walk asks for. A script ends once it has read or passed over as

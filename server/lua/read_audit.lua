@@ -2,7 +2,7 @@
 -- read_audit: reads entries of the audit trail, newest first. Writes nothing.
 --
 -- KEYS[1]  head
--- ARGV[1]  JSON: trail ("audit" or "denied"); before, the place to begin at, left out itself
+-- ARGV[1]  JSON: trail (see lib/trail.lua); before, the place to begin at, left out itself
 --          (absent: the newest); since, the first place that is asked for; limit, the most
 --          entries; look, the most to look at; tenant, subject, session (absent: any)
 --

@@ -1,10 +1,10 @@
 #!lua flags=allow-oom
--- reap_sessions: deletes records whose retention is over, and cutoffs that cover
--- nothing any more.
+-- reap_sessions: writes the ends of sessions, deletes records whose retention is over, and
+-- cutoffs that cover nothing any more.
 --
 -- KEYS[1]  head
--- ARGV[1]  most sessions to look at, and most entries of each audit trail
--- ARGV[2]  how long the audit trail is kept, in ms
+-- ARGV[1]  JSON: limit, the most sessions to look at and the most entries of each audit trail;
+--          audit_retention, how long those are kept, in ms; audit_max, how many
 --
 -- Returns the number of sessions it looked at, or of entries if those are more.
 --
@@ -15,42 +15,51 @@
 -- key's TTL came first, its id can still be taken out of the index and the count.
 
 -- @include lib/base.lua
+
+local command = cjson.decode(ARGV[1])
+
 -- @include lib/liveness.lua
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
 -- @include lib/index.lua
+-- @include lib/statistics.lua
+-- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/recovery.lua
 -- @include lib/trail.lua
+-- @include lib/audit.lua
+-- @include lib/expiry.lua
 
 local queue = prefix .. 'x'
 
-local function reap(s, member, tenant)
+local function reap(s, member)
   local e = judge(s)
   if not e then
     redis.call('ZADD', queue, text(next_deadline(s)), member)
     return
   end
   local until_ms, recoverable = retained_until(s, e)
-  until_ms = now >= until_ms and kept_for_heir(s) or until_ms
-  if now >= until_ms then
-    redis.call('DEL', s.key)
-    if s.state == 'A' and not e.revision then
-      count_expired()
-    end
-    unqueue(member, tenant, s)
-    unindex(s.id, s.subject)
+  if s.state == 'A' and recoverable then
+    redis.call('ZADD', queue, text(math.min(until_ms, s.absolute)), member)
     return
   end
-  if e.revision and s.state == 'A' then
+  if s.state ~= 'A' then
+    -- A version that counts no sessions writes an end and leaves this name.
+    unqueue(counted_member(s), s.tenant, s)
+  elseif e.revision then
     settle(s, e)
-    return
-  end
-  if s.state == 'A' and not recoverable then
+  else
     settle_expiry(s, e, until_ms)
+  end
+  until_ms = now >= until_ms and kept_for_heir(s) or until_ms
+  if now < until_ms then
+    redis.call('ZADD', queue, text(until_ms), deadlines_member(s))
     return
   end
-  redis.call('ZADD', queue, text(until_ms), member)
+  redis.call('DEL', s.key)
+  redis.call('HINCRBY', head_key, 'reaped', 1)
+  unqueue(deadlines_member(s))
+  unindex(s.id, s.subject)
 end
 
 -- Drops a cutoff of more than one subject once it covers nothing: the longest session
@@ -75,9 +84,9 @@ end
 local function expire_entries(trail)
   local key = trail_key(trail)
   -- The trail that versions before kept: nothing else would take it away.
-  redis.call('PEXPIREAT', prefix .. trail, text(clock + tonumber(ARGV[2])), 'NX')
-  local oldest_kept = text(math.max(0, (now - tonumber(ARGV[2])) * PLACES_PER_MS))
-  local entries = redis.call('ZRANGE', key, 0, '(' .. oldest_kept, 'BYSCORE', 'LIMIT', 0, tonumber(ARGV[1]))
+  redis.call('PEXPIREAT', prefix .. trail, text(clock + command.audit_retention), 'NX')
+  local oldest_kept = text(math.max(0, (now - command.audit_retention) * PLACES_PER_MS))
+  local entries = redis.call('ZRANGE', key, 0, '(' .. oldest_kept, 'BYSCORE', 'LIMIT', 0, command.limit)
   local exported = #entries > 0 and redis.call('HGET', head_key, 'exported:' .. trail)
   for _, entry in ipairs(entries) do
     local fields = fields_of(entry)
@@ -88,7 +97,7 @@ end
 
 require_head({})
 refuse_moving_slot()
-local members = redis.call('ZRANGEBYSCORE', queue, '-inf', text(now), 'LIMIT', 0, tonumber(ARGV[1]))
+local members = redis.call('ZRANGEBYSCORE', queue, '-inf', text(now), 'LIMIT', 0, command.limit)
 local ids, subjects, tenants = {}, {}, {}
 for position, member in ipairs(members) do
   local id, subject, tenant = string.match(member, '^([^:]+):([^:]*):?(.*)$')
@@ -96,10 +105,14 @@ for position, member in ipairs(members) do
 end
 for position, s in ipairs(load_sessions(ids)) do
   if s then
-    reap(s, members[position], tenants[position])
+    reap(s, members[position])
   else
     unqueue(members[position], tenants[position])
     unindex(ids[position], subjects[position])
+    if tenants[position] then
+      tally(tenants[position], { ['ended:unknown'] = 1 }, -1, '')
+      archive(nil)
+    end
   end
 end
 
@@ -112,7 +125,7 @@ end
 if scanned[1] ~= cursor then
   redis.call('HSET', head_key, 'scan', scanned[1])
 end
-local expired = math.max(expire_entries('audit'), expire_entries('denied'))
+local expired = math.max(expire_entries('audit'), expire_entries('denied'), expire_entries('expired'))
 if #members > 0 then
   redis.call('HSET', head_key, 'now', text(now))
 end

@@ -38,6 +38,8 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
 -- @include lib/index.lua
+-- @include lib/statistics.lua
+-- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/recovery.lua
 -- @include lib/revoke.lua

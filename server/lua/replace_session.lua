@@ -21,6 +21,8 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
 -- @include lib/token_slots.lua
+-- @include lib/statistics.lua
+-- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/revoke.lua
 

@@ -34,6 +34,8 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/token_slots.lua
 -- @include lib/precondition.lua
 -- @include lib/index.lua
+-- @include lib/statistics.lua
+-- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/revoke.lua
 -- @include lib/request.lua

@@ -40,6 +40,8 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/precondition.lua
 -- @include lib/token_reuse.lua
 -- @include lib/rotation.lua
+-- @include lib/statistics.lua
+-- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/revoke.lua
 -- @include lib/changed.lua

@@ -73,6 +73,8 @@ function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptio
     reflection: config.reflection,
     metricsListen: config.metricsListen,
     auditPath: config.auditPath,
+    noAudit: config.noAudit,
+    archivePath: config.archivePath,
     dangerousPlaintext: config.dangerousPlaintext,
     tls: config.tls,
     configurationPath: config.configurationPath,

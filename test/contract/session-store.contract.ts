@@ -1,11 +1,13 @@
 import { describe } from "vitest";
 
+import { describeExpiries } from "./facts/audit-expiries.js";
 import { describeAuditExport } from "./facts/audit-export.js";
 import { describeAuditShares } from "./facts/audit-shares.js";
 import { describeAudit } from "./facts/audit.js";
 import { describeClock } from "./facts/clock.js";
 import { describeCreate } from "./facts/create-session.js";
 import { describeDeviceLimit } from "./facts/device-limit.js";
+import { describeArchive } from "./facts/export-archive.js";
 import { describeFind } from "./facts/find-sessions.js";
 import { describeFollow } from "./facts/follow-session.js";
 import { describeLargeIndex } from "./facts/large-index.js";
@@ -13,6 +15,7 @@ import { describeList } from "./facts/list-sessions.js";
 import { describeMeasure } from "./facts/measure-partition.js";
 import { describeModel } from "./facts/model.js";
 import { describeRead } from "./facts/read-session.js";
+import { describeStatistics } from "./facts/read-statistics.js";
 import { describeReap } from "./facts/reap-sessions.js";
 import { describeRecover } from "./facts/recover-session.js";
 import { describeReplace } from "./facts/replace-session.js";
@@ -39,6 +42,9 @@ export function describeSessionStore(
 ): void {
   describe(`the session store: ${name}`, () => {
     const fact = factsOf(createHarness, options);
+    describeExpiries(fact);
+    describeArchive(fact);
+    describeStatistics(fact);
     describeCreate(fact);
     describeLargeIndex(fact);
     describeDeviceLimit(fact);

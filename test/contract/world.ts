@@ -104,6 +104,12 @@ export class World {
     await this.#harness.setNow(PARTITION, START_MS + offsetMs);
   }
 
+  /** Sets the clock, and lets the reaper see to all that is due then. */
+  async reapAt(offsetMs: number): Promise<void> {
+    await this.at(offsetMs);
+    await this.store.sessions.reap(PARTITION, 100);
+  }
+
   /** Lets time pass for the process that uses the store. */
   async elapse(ms: number): Promise<void> {
     await this.#harness.elapse(ms);

@@ -132,7 +132,7 @@ describe("a script", () => {
     await tiny.close();
   });
 
-  it("touches one field of one session, and the partition's time", async () => {
+  it("touches two fields of one session, and the partition's time", async () => {
     const session = await world.create();
     await world.at(120_000);
     const key = harness.keys.session(PARTITION, session.sessionId);
@@ -142,7 +142,7 @@ describe("a script", () => {
 
     const after = await harness.redis.hgetall(key);
     const changed = Object.keys(after).filter((field) => after[field] !== before[field]);
-    expect(changed).toEqual(["last"]);
+    expect(changed.sort()).toEqual(["last", "uses"]);
   });
 });
 

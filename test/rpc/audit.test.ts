@@ -77,6 +77,8 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   watchRevocations: "reads",
   syncRevocations: "reads",
   getStats: "reads",
+  // It does what replicas do unasked: expiries have their own entries.
+  reapSessions: "reads",
   listAuditEvents: "reads",
   listWatchers: "reads",
   findSessions: "reads",

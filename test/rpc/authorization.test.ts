@@ -422,6 +422,7 @@ function expectNothing(method: MethodName, { code, reason, bytes }: Answer): voi
     case "watchRevocations":
     case "syncRevocations":
     case "getStats":
+    case "reapSessions":
     case "listAuditEvents":
     case "listWatchers":
     case "findSessions":
@@ -472,7 +473,8 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     }),
     watchRevocations: WatchRevocationsRequest.create({ tenantIds: [tenant] }),
     syncRevocations: SyncRevocationsRequest.create({ tenantIds: [tenant] }),
-    getStats: GetStatsRequest.create(),
+    getStats: GetStatsRequest.create({ tenantId: tenant, days: 1 }),
+    reapSessions: {},
     listAuditEvents: ListAuditEventsRequest.create({ tenantId: tenant }),
     listWatchers: ListWatchersRequest.create(),
     findSessions: FindSessionsRequest.create({ tenantId: tenant }),

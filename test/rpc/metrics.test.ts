@@ -33,7 +33,11 @@ import { TestWatch } from "./watch-client.js";
 const METRICS_LISTEN = { host: "127.0.0.1", port: 0 };
 
 /** Shown only by a store that is another process. */
-const REDIS_ONLY: readonly string[] = [MEASURED.scripts.name];
+const REDIS_ONLY: readonly string[] = [
+  MEASURED.scripts.name,
+  "coatcheck_store_memory_used_bytes",
+  "coatcheck_store_memory_limit_bytes",
+];
 
 let authority: Authority;
 let api: SessionApi;

@@ -32,6 +32,8 @@ export function boundStore(store: Store): Store {
     log: store.log,
     audit: store.audit,
     setIncident: (command) => store.setIncident(command),
+    exportArchive: (step) => store.exportArchive(step),
+    readStatistics: (query) => store.readStatistics(query),
     start: () => store.start(),
     deploymentId: () => store.deploymentId(),
     condition: () => store.condition(),

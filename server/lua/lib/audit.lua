@@ -6,10 +6,10 @@
 -- gap. SHA-1 because it is what Redis gives a script, and whoever can write here can also
 -- chain anew: the trail shows tampering to those who noted an earlier chain elsewhere.
 --
--- `command.audit` is { method, caller, admin, max }; without it nothing is written.
+-- `command.audit` is { method, caller, origin, admin, max }; without it nothing is written.
 
 local AUDIT_FIELDS = {
-  'id', 'method', 'caller', 'tenant', 'subject', 'session', 'reason', 'entity', 'admin', 'rev', 'status',
+  'id', 'method', 'caller', 'tenant', 'subject', 'session', 'reason', 'entity', 'admin', 'rev', 'status', 'origin',
 }
 
 -- The chain of an owner's newest entry; empty where it has none.
@@ -21,6 +21,9 @@ end
 
 -- A place is never before the newest, not even where the partition's time was set back.
 local function append_audit(trail, max, entry)
+  if max == 0 then
+    return
+  end
   local key, by, owner = trail_key(trail), share_of(entry.caller or '', entry.tenant or '')
   local v = redis.call('HMGET', head_key, 'newest:' .. trail, 'exported:' .. trail, 'displaced:' .. trail)
   local displaced = tonumber(v[3] or 0) + make_room(trail, v[2], max)
@@ -45,6 +48,7 @@ local function audit(entry)
   local origin = command.audit
   if origin then
     entry.method, entry.caller, entry.admin = origin.method, origin.caller, origin.admin
+    entry.origin = origin.origin
     append_audit('audit', origin.max, entry)
   end
 end

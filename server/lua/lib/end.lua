@@ -14,7 +14,10 @@ end
 
 local function count(tenant)
   redis.call('HINCRBY', prefix .. 'c', tenant, 1)
-  redis.call('HINCRBY', head_key, 'live', 1)
+  local live = redis.call('HINCRBY', head_key, 'live', 1)
+  if live > tonumber(redis.call('HGET', head_key, 'peak') or 0) then
+    redis.call('HSET', head_key, 'peak', text(live))
+  end
 end
 
 -- The time for which a discount is kept at most: much longer than settling takes.
@@ -36,9 +39,10 @@ local function discount(tenant)
   end
 end
 
--- Counts an expiry, for the metrics alone: clients know the deadlines.
-local function count_expired()
-  redis.call('HINCRBY', head_key, 'expired', 1)
+-- Tells of the first end that a session gets. One that has expired may be revoked later.
+local function conclude(s, e)
+  tally_end(s, e)
+  archive(s, e)
 end
 
 -- Takes a member out of the queue; `tenant` is nil where it did not count, and `s` where the
@@ -72,6 +76,7 @@ end
 
 -- Writes an end that has its event already. The reaper comes after the retention.
 local function settle(s, e)
+  local is_first = s.state == 'A'
   s.state = 'R'
   redis.call('HSET', s.key, 'state', 'R', 'end_reason', e.reason, 'end_at', text(e.at),
     'end_entity', e.entity, 'end_user', e.user, 'end_rev', e.revision)
@@ -82,18 +87,9 @@ local function settle(s, e)
   unqueue(counted_member(s), s.tenant, s)
   local retention = tonumber(redis.call('HGET', s.key, 'retention'))
   redis.call('ZADD', prefix .. 'x', text(e.at + retention), deadlines_member(s))
-end
-
--- Writes an expiry for good. It has no event, as clients know the deadlines. But an id
--- that left the index without an end would be revoked by a later cutoff of its subject,
--- and expired again once that cutoff is dropped.
-local function settle_expiry(s, e, until_ms)
-  s.state = 'E'
-  redis.call('HSET', s.key, 'state', 'E', 'end_outcome', e.outcome, 'end_at', text(e.at))
-  count_expired()
-  unindex(s.id, s.subject)
-  unqueue(counted_member(s), s.tenant, s)
-  redis.call('ZADD', prefix .. 'x', text(until_ms), deadlines_member(s))
+  if is_first then
+    conclude(s, e)
+  end
 end
 
 -- Returns the instant until which a dead session's record is kept, and true if the

@@ -38,6 +38,7 @@ local function record_use(s, used_at)
     return false
   end
   s.last = used_at
-  redis.call('HSET', s.key, 'last', text(used_at))
+  s.uses = (s.uses or 0) + 1
+  redis.call('HSET', s.key, 'last', text(used_at), 'uses', s.uses)
   return true
 end

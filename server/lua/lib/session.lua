@@ -19,7 +19,7 @@ end
 
 local function load_session(key)
   local v = redis.call('HMGET', key, 'state', 'token', 'tenant', 'client', 'subject', 'issued', 'created',
-    'absolute', 'idle', 'last', 'touch', 'version', 'updated', 'auth', 'facts', 'family', 'issued_first')
+    'absolute', 'idle', 'last', 'touch', 'version', 'updated', 'auth', 'facts', 'family', 'issued_first', 'uses')
   if not v[1] then
     return nil
   end
@@ -45,6 +45,7 @@ local function load_session(key)
     facts = v[15],
     family = v[16],
     issued_first = v[17],
+    uses = tonumber(v[18] or nil),
   }
 end
 
@@ -89,6 +90,6 @@ end
 -- Packs a record into one string: the numbers, the end, the facts. One string costs less
 -- than a table of fields.
 local function pack_record(s, e)
-  return struct.pack('<Bddddddddd', state_code(e), s.created, s.last, s.idle, s.absolute, s.updated, s.version,
-    s.gen, s.seq, now) .. (e and pack_end(e) or '') .. s.facts
+  return struct.pack('<Bdddddddddd', state_code(e), s.created, s.last, s.idle, s.absolute, s.updated, s.version,
+    s.gen, s.seq, now, s.uses or 0) .. (e and pack_end(e) or '') .. s.facts
 end

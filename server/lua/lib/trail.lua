@@ -1,6 +1,6 @@
 -- The shares of the audit trail: who holds how much of it, and whose oldest entry goes.
 --
--- A partition has two trails, `audit` for changes and `denied` for refusals. Each is a
+-- A partition has three trails: `audit` for changes, `denied` for refusals, and `expired`. Each is a
 -- sorted set `a:<trail>` of entries by place, which is the instant in ms times 1024, and
 -- more for the next ones of that instant. A full trail takes the oldest entry of the
 -- caller who has most and, of that caller's, of the tenant that has most. So a flood

@@ -1,6 +1,6 @@
 import { status as GrpcCode } from "@grpc/grpc-js";
 
-import type { AuditEntry, AuditStream } from "../store/audit-trail.js";
+import type { AuditEntry } from "../store/audit-trail.js";
 
 /** Writes an entry as one line of JSON, without the fields that are empty. */
 export function formatEntry(entry: AuditEntry): string {
@@ -10,6 +10,7 @@ export function formatEntry(entry: AuditEntry): string {
     event_id: entry.eventId,
     method: entry.method,
     caller: entry.caller,
+    origin: entry.origin,
     tenant_id: entry.tenantId,
     subject: entry.subject,
     session_id: entry.sessionId,
@@ -22,19 +23,7 @@ export function formatEntry(entry: AuditEntry): string {
   return JSON.stringify(fields, (_name, value: unknown) => (value === "" ? undefined : value));
 }
 
-/** Entries that went before they could be written. */
-interface MissedEntries {
-  readonly partition: number;
-  readonly stream: AuditStream;
-  readonly missed: number;
-}
-
-/** Writes a gap as one line of JSON, so that whoever reads the file alone knows of it. */
-export function formatGap({ partition, stream, missed }: MissedEntries): string {
-  return JSON.stringify({ missed, partition, stream });
-}
-
 /** A word as the contract spells it. */
-function nameOf(word: string): string {
+export function nameOf(word: string): string {
   return word.replaceAll("-", "_");
 }

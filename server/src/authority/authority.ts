@@ -34,6 +34,10 @@ export interface AuthorityOptions {
   readonly metricsListen?: ListenAddress | undefined;
   /** The path of a file that gets the audit trail as lines of JSON. @default none */
   readonly auditPath?: string | undefined;
+  /** True if this replica writes nothing to the audit trail. @default false */
+  readonly noAudit?: boolean;
+  /** The path of a file that gets ended sessions as lines of JSON. @default none */
+  readonly archivePath?: string | undefined;
   /** The limits of the watch, for tests that need small ones. */
   readonly watch?: Partial<WatchOptions>;
   /** The limits that come before those of the configuration file. */

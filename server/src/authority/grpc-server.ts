@@ -69,6 +69,7 @@ function sessionEnvironment(parts: AuthorityParts): SessionEnvironment {
   return {
     store: parts.store.sessions,
     clock: parts.clock,
+    log: parts.log,
     get policies() {
       return settings.current.policies;
     },

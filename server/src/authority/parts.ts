@@ -1,4 +1,6 @@
-import { AuditFile } from "../audit/audit-file.js";
+import { createArchiveFile } from "../audit/archive-file.js";
+import { createAuditFile } from "../audit/audit-file.js";
+import type { FileSink } from "../audit/file-sink.js";
 import { type Clock, systemClock } from "../base/clock.js";
 import { type Log, silentLog } from "../base/log.js";
 import type { Limits } from "../configuration/limits.js";
@@ -69,7 +71,9 @@ export interface AuthorityParts {
   readonly counters: Counters<ValidationOutcome>;
   readonly revocationCounters: RevocationCounters;
   /** The second sink of the audit trail; undefined: there is none. */
-  readonly auditFile: AuditFile | undefined;
+  readonly auditFile: FileSink | undefined;
+  /** The sink of ended sessions; undefined: there is none. */
+  readonly archiveFile: FileSink | undefined;
 }
 
 /** Builds the parts. Throws where the configuration or the certificates cannot be used. */
@@ -94,7 +98,7 @@ export function buildParts(options: AuthorityOptions): AuthorityParts {
   const store = (options.createStore ?? memoryStoreWithin(limits))({
     maxStalenessMs,
     logRetention: limits.logEvents,
-    auditLength: limits.auditEvents,
+    auditLength: options.noAudit === true ? 0 : limits.auditEvents,
     auditRetentionMs: limits.auditRetentionMs,
     commandTimeoutMs: limits.storeWaitMaxMs,
     clock,
@@ -113,10 +117,26 @@ export function buildParts(options: AuthorityOptions): AuthorityParts {
     measured,
     counters: new Counters(),
     revocationCounters: { syncs: 0, staleAccepts: 0 },
+    ...buildSinks({ store, limits, log }, options),
+  };
+}
+
+/** Builds what writes to files. */
+function buildSinks(
+  { store, limits, log }: Pick<AuthorityParts, "store" | "limits" | "log">,
+  { auditPath, archivePath }: AuthorityOptions,
+): Pick<AuthorityParts, "auditFile" | "archiveFile"> {
+  const file = { clock: systemClock, log };
+  const waitingMax = limits.archiveWaitingMax;
+  return {
     auditFile:
-      options.auditPath === undefined
+      auditPath === undefined
         ? undefined
-        : new AuditFile({ trail: store.audit, path: options.auditPath, clock: systemClock, log }),
+        : createAuditFile(store.audit, { ...file, path: auditPath }),
+    archiveFile:
+      archivePath === undefined
+        ? undefined
+        : createArchiveFile(store, { ...file, path: archivePath, waitingMax }),
   };
 }
 

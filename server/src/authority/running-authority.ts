@@ -101,6 +101,8 @@ export class RunningAuthority implements Authority {
       await hub.headsAfterNow(START_GRACE_MS);
       health.start();
       auditFile?.start();
+      await this.#parts.archiveFile?.announce();
+      this.#parts.archiveFile?.start();
       await this.#listen(listen);
       this.#metrics = await serveMetrics(this.#parts, this.#options);
     } catch (error) {
@@ -166,7 +168,7 @@ export class RunningAuthority implements Authority {
     await this.#metrics?.close();
     await within(
       systemClock.monotonicMs() + AUDIT_GRACE_MS,
-      auditFile?.stop() ?? Promise.resolve(),
+      Promise.all([auditFile?.stop(), this.#parts.archiveFile?.stop()]),
     );
     await store.close();
   }

@@ -240,6 +240,13 @@ const definitions = {
     unit: "how long audit entries are kept",
     meaning: "The oldest go",
   },
+  archiveWaitingMax: {
+    default: 20_000,
+    min: 100,
+    max: 10_000_000,
+    unit: "ended sessions that wait to be written to the archive, each partition",
+    meaning: "More are missed, and the file says how many: a disk that is full must not fill Redis",
+  },
   memorySessionsMax: {
     default: 1_000_000,
     min: 1,
@@ -350,6 +357,7 @@ function mapLimits<Value>(
     logEvents: at("logEvents"),
     auditEvents: at("auditEvents"),
     auditRetentionMs: at("auditRetentionMs"),
+    archiveWaitingMax: at("archiveWaitingMax"),
     memorySessionsMax: at("memorySessionsMax"),
     memoryRequestsMax: at("memoryRequestsMax"),
   };

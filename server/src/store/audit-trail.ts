@@ -17,11 +17,11 @@ export const AUDIT_READ_MAX = 1_000;
 /** The most entries that one read looks at, for which Redis takes about a millisecond. */
 export const AUDIT_LOOK_MAX = 500;
 
-/** One of the two streams of a partition. There are two so that refusals push out no changes. */
+/** One of the streams of a partition. They are apart so that refusals and expiries push out no changes. */
 export type AuditStream = (typeof AUDIT_STREAMS)[number];
 
-/** Both streams, in the order in which what happened in one instant is listed. */
-export const AUDIT_STREAMS = ["audit", "denied"] as const;
+/** The streams, in the order in which what happened in one instant is listed. */
+export const AUDIT_STREAMS = ["audit", "denied", "expired"] as const;
 
 /** A place in a stream: an instant, and the order of the entries in it, below `ORDERS_PER_MS`. */
 export interface AuditPlace {
@@ -42,7 +42,7 @@ export function placeOfNumber(number: number): AuditPlace {
   return { atMs: Math.floor(number / ORDERS_PER_MS), order: number % ORDERS_PER_MS };
 }
 
-/** An entry: one change that a call made, or one call that was refused. */
+/** An entry: one change that a call made, one call that was refused, or one expiry. */
 export interface AuditEntry extends AuditOrigin {
   readonly place: AuditPlace;
   readonly eventId: string;
@@ -137,8 +137,8 @@ export interface ExportBatch {
 
 /**
  * The audit trail. Each operation writes its entry in the step that makes the change;
- * a repeat that changes nothing leaves none. Nothing else is in it: no use, no expiry,
- * no deletion of a record.
+ * a repeat that changes nothing leaves none. So does the step that writes an expiry. Nothing
+ * else is in it: no use, no deletion of a record.
  *
  * Bounded in length and time, each partition and stream for itself. A full one takes the
  * oldest entry of the caller who has most and, of that caller's, of the tenant that has most:

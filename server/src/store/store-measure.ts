@@ -1,4 +1,8 @@
 import type { AuditStream } from "./audit-trail.js";
+import type { Counts } from "./statistics.js";
+
+/** The sessions of a partition whose idleness a measurement looks at: a fraction of a millisecond. */
+export const IDLE_SAMPLES_MAX = 32;
 
 /** The size of one partition of a store. */
 export interface PartitionSize {
@@ -19,7 +23,21 @@ export interface PartitionSize {
    * clock was set back, and the replicas carry the time on.
    */
   readonly aheadMs: number;
-  /** The two streams of the audit trail. */
+  /** The most live sessions at once, since the data began. */
+  readonly peakSessions: number;
+  /** Records that the reaper deleted since the data began. */
+  readonly reapedSessions: number;
+  /** The time for which the session that is due first has waited for the reaper, in ms. */
+  readonly reaperLagMs: number;
+  /** The durations of sessions since the data began, under the names of `statistics.ts`. */
+  readonly lasted: Counts;
+  /** The ms since the last use, of a sample of the live sessions. */
+  readonly idleSamplesMs: readonly number[];
+  /** Ended sessions that wait to be written to the archive. */
+  readonly archiveWaiting: number;
+  /** The bytes of the Redis that has the partition; a limit of 0 is none. */
+  readonly memory: { readonly usedBytes: number; readonly limitBytes: number } | undefined;
+  /** The streams of the audit trail. */
   readonly audit: readonly AuditSize[];
 }
 

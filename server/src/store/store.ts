@@ -1,9 +1,11 @@
 import type { Revision } from "../session/revision.js";
+import type { ArchiveBatch, ArchiveStep } from "./archive.js";
 import type { AuditTrail } from "./audit-trail.js";
 import type { SetIncidentCommand, SetIncidentResult } from "./incident.js";
 import type { Replication } from "./replication.js";
 import type { RevocationLog } from "./revocation-log.js";
 import type { SessionStore } from "./session-store.js";
+import type { PartitionStatistics, StatisticsQuery } from "./statistics.js";
 import type { MeterCommand, PartitionSize, StoreCondition } from "./store-measure.js";
 
 /** A session store with its revocation log and its life-cycle. */
@@ -14,6 +16,14 @@ export interface Store {
   readonly audit: AuditTrail;
   /** Sets the incident mode of one partition, or ends it. Every pull of it tells the mode. */
   setIncident(command: SetIncidentCommand): Promise<SetIncidentResult>;
+  /**
+   * Hands out the ended sessions that have waited longest, each until somebody has written it out.
+   * From the first call on, the step that ends a session keeps it for this. Undefined where there is
+   * nothing, or another exporter has it.
+   */
+  exportArchive(step: ArchiveStep): Promise<ArchiveBatch | undefined>;
+  /** Reads the counts of some days of one partition. */
+  readStatistics(query: StatisticsQuery): Promise<PartitionStatistics>;
   /** Connects. Resolves also where the store is away: calls then fail until it is back. */
   start(): Promise<void>;
   /** Names the data, so that positions of another deployment are refused. */
@@ -54,7 +64,7 @@ export interface StoreOptions {
   readonly logRetention: number;
   /** Told of each command to a store outside the process. */
   readonly meter?: MeterCommand;
-  /** Audit entries kept in each stream of each partition. @default AUDIT_LENGTH */
+  /** Audit entries kept in each stream of each partition; 0: none. @default AUDIT_LENGTH */
   readonly auditLength?: number;
   /** The time that audit entries are kept, in ms. @default AUDIT_RETENTION_MS */
   readonly auditRetentionMs?: number;

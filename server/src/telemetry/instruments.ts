@@ -1,4 +1,5 @@
 import type { Counts, MetricsSnapshot, Sample } from "./metrics-snapshot.js";
+import { idleBuckets } from "./session-ages.js";
 
 /*
  * Lists every metric of the authority. It is longer than other files because it is one list.
@@ -113,6 +114,89 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     read: ({ sizes }) => byPartition(sizes, ({ keptSessions }) => keptSessions),
   },
   {
+    name: "coatcheck_sessions_active_peak",
+    kind: "gauge",
+    unit: "{session}",
+    labels: ["partition"],
+    meaning:
+      "The most active sessions at once since the data began; partitions may have had theirs at different times",
+    read: ({ sizes }) => byPartition(sizes, ({ peakSessions }) => peakSessions),
+  },
+  {
+    name: "coatcheck_sessions_idle",
+    kind: "gauge",
+    unit: "{session}",
+    labels: ["le"],
+    meaning:
+      "Active sessions whose last recorded use is at most `le` seconds ago, estimated from a sample of each partition",
+    read: ({ sizes }) => idleBuckets(sizes),
+  },
+  {
+    name: "coatcheck_reaped_total",
+    kind: "counter",
+    unit: "{session}",
+    labels: ["partition"],
+    meaning: "Records that the reaper of any replica deleted",
+    read: ({ sizes }) => byPartition(sizes, ({ reapedSessions }) => reapedSessions),
+  },
+  {
+    name: "coatcheck_reaper_lag_seconds",
+    kind: "gauge",
+    unit: "s",
+    labels: ["partition"],
+    meaning:
+      "Time for which the session that is due first has waited for the reaper; 0 where none is due",
+    read: ({ sizes }) => byPartition(sizes, ({ reaperLagMs }) => reaperLagMs / 1_000),
+  },
+  {
+    name: "coatcheck_store_memory_used_bytes",
+    kind: "gauge",
+    unit: "By",
+    labels: ["partition"],
+    meaning: "Memory of the whole Redis that has the partition: take the greatest, not the sum",
+    read: ({ sizes }) => byPartition(sizes, ({ memory }) => memory?.usedBytes),
+  },
+  {
+    name: "coatcheck_store_memory_limit_bytes",
+    kind: "gauge",
+    unit: "By",
+    labels: ["partition"],
+    meaning: "Its `maxmemory`; 0 where it has none",
+    read: ({ sizes }) => byPartition(sizes, ({ memory }) => memory?.limitBytes),
+  },
+  {
+    name: "coatcheck_archive_waiting",
+    kind: "gauge",
+    unit: "{session}",
+    labels: ["partition"],
+    meaning: "Ended sessions that wait to be written to the archive",
+    read: ({ sizes }) => byPartition(sizes, ({ archiveWaiting }) => archiveWaiting),
+  },
+  {
+    name: "coatcheck_archive_exported_total",
+    kind: "counter",
+    unit: "{session}",
+    labels: [],
+    meaning: "Ended sessions that this replica wrote to its archive",
+    read: ({ archiveExported }) => [[archiveExported]],
+  },
+  {
+    name: "coatcheck_archive_missed_total",
+    kind: "counter",
+    unit: "{session}",
+    labels: [],
+    meaning: "Ended sessions of which this replica wrote to its archive that they were missed",
+    read: ({ archiveMissed }) => [[archiveMissed]],
+  },
+  {
+    name: "coatcheck_archive_export_failing",
+    kind: "gauge",
+    unit: "1",
+    labels: [],
+    meaning: "1 while this replica cannot write its archive",
+    read: ({ archiveExportFails }) => [[Number(archiveExportFails)]],
+  },
+  {
     name: "coatcheck_call_failures_total",
     kind: "counter",
     unit: "{call}",
@@ -150,7 +234,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{entry}",
     labels: ["partition", "stream"],
-    meaning: "Entries of the audit trail: `audit` has changes, `denied` refused calls",
+    meaning:
+      "Entries of the audit trail: `audit` has changes, `denied` refused calls, `expired` expiries",
     read: ({ sizes }) => byTrail(sizes, ({ entries }) => entries),
   },
   {
@@ -445,7 +530,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
   },
 ];
 
-/** The metrics that are measured as things happen, with the two labels of `Durations`. */
+/** The metrics that are counted into buckets as things happen. */
 export const MEASURED = {
   calls: {
     name: "rpc.server.call.duration",
@@ -460,6 +545,14 @@ export const MEASURED = {
     unit: "s",
     labels: ["script", "result"],
     meaning: "Time from sending a script to Redis to its answer: `ok`, `refused` or `unknown`",
+  },
+  sessions: {
+    name: "coatcheck_session_duration_seconds",
+    kind: "histogram",
+    unit: "s",
+    labels: [],
+    meaning:
+      "Time from creation to end, of the sessions of all replicas that were not replaced by another",
   },
 } as const satisfies Readonly<Record<string, Instrument>>;
 

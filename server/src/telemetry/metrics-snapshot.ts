@@ -1,3 +1,4 @@
+import type { PartitionSize } from "../store/store-measure.js";
 import type { Durations } from "./durations.js";
 
 /** A value and its labels, in the order the instrument names them. */
@@ -5,26 +6,6 @@ export type Sample = readonly [value: number, ...labels: readonly string[]];
 
 /** Counts by name. */
 export type Counts = ReadonlyMap<string, number>;
-
-/** The size of one partition of the store. */
-interface PartitionSize {
-  readonly partition: number;
-  readonly liveSessions: number;
-  readonly keptSessions: number;
-  readonly expiredSessions: number;
-  readonly logEvents: number;
-  readonly aheadMs: number;
-  readonly audit: readonly AuditSize[];
-}
-
-/** The size of one stream of the audit trail. */
-interface AuditSize {
-  readonly stream: string;
-  readonly entries: number;
-  readonly oldestAgeMs: number;
-  readonly displaced: number;
-  readonly missed: number;
-}
 
 /** The state of one partition as this replica follows it. */
 export interface PartitionFeed {
@@ -62,6 +43,12 @@ export interface MetricsSnapshot {
   readonly auditExported: number;
   /** True while that file cannot be written. */
   readonly auditExportFails: boolean;
+  /** Ended sessions that this replica wrote to its archive. */
+  readonly archiveExported: number;
+  /** Those of which it wrote that they were missed. */
+  readonly archiveMissed: number;
+  /** True while the archive cannot be written. */
+  readonly archiveExportFails: boolean;
   readonly eventsAppended: number;
   readonly feeds: readonly PartitionFeed[];
   readonly pulls: Counts;

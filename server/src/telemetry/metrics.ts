@@ -14,6 +14,7 @@ import { DURATION_BUCKETS, type Durations, type DurationSeries } from "./duratio
 import { createExposition, type Metrics } from "./exposition.js";
 import { type Instrument, MEASURED, OBSERVED, type ObservedInstrument } from "./instruments.js";
 import type { MetricsSnapshot, MetricsSource } from "./metrics-snapshot.js";
+import { durationBuckets } from "./session-ages.js";
 
 /*
  * Turns the numbers of a replica into metrics as Prometheus reads them.
@@ -45,8 +46,12 @@ function createProducer(source: MetricsSource): MetricProducer {
     collect: async (): Promise<CollectionResult> => {
       const snapshot = await source.read();
       const metrics = [
-        histogram(MEASURED.calls, source.calls),
-        histogram(MEASURED.scripts, source.scripts),
+        timings(MEASURED.calls, source.calls),
+        timings(MEASURED.scripts, source.scripts),
+        histogram(
+          MEASURED.sessions,
+          durationBuckets(snapshot.sizes).map((value) => ({ ...NO_TIME, attributes: {}, value })),
+        ),
         ...OBSERVED.map((instrument) => observation(instrument, snapshot)),
       ];
       return {
@@ -79,12 +84,22 @@ function observation(instrument: ObservedInstrument, snapshot: MetricsSnapshot):
     : { ...common, dataPointType: DataPointType.GAUGE };
 }
 
-function histogram(instrument: Instrument, durations: Durations): HistogramMetricData {
+function timings(instrument: Instrument, durations: Durations): HistogramMetricData {
+  return histogram(
+    instrument,
+    durations.read().map((series) => bucketsOf(instrument, series)),
+  );
+}
+
+function histogram(
+  instrument: Instrument,
+  dataPoints: HistogramMetricData["dataPoints"],
+): HistogramMetricData {
   return {
     descriptor: descriptorOf(instrument),
     aggregationTemporality: AggregationTemporality.CUMULATIVE,
     dataPointType: DataPointType.HISTOGRAM,
-    dataPoints: durations.read().map((series) => bucketsOf(instrument, series)),
+    dataPoints,
   };
 }
 

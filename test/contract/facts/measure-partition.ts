@@ -13,7 +13,9 @@ export function describeMeasure(fact: Fact): void {
 
   async function size(
     world: World,
-  ): Promise<Omit<PartitionSize, "partition" | "aheadMs" | "audit">> {
+  ): Promise<
+    Pick<PartitionSize, "liveSessions" | "keptSessions" | "expiredSessions" | "logEvents">
+  > {
     const { liveSessions, keptSessions, expiredSessions, logEvents } = await measured(world);
     return { liveSessions, keptSessions, expiredSessions, logEvents };
   }

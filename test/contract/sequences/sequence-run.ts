@@ -10,6 +10,7 @@ import type { Precondition } from "#server/store/commands/precondition.js";
 import type { RequestRecord } from "#server/store/commands/request.js";
 import type { RevocationCause } from "#server/store/commands/revocation-cause.js";
 import type { RevocationScope } from "#server/store/commands/revoke-scope.js";
+import { DAY_MS } from "#server/store/statistics.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import type { ValidateCommand } from "#server/store/commands/validate-session.js";
 
@@ -228,7 +229,7 @@ export class SequenceRun {
       case "read-audit":
         return await audit.read({
           partition: PARTITION,
-          stream: pick(["audit", "audit", "denied"], step.variant),
+          stream: pick(["audit", "audit", "denied", "expired"], step.variant),
           before: undefined,
           limit: pick([1, 10, 1_000], step.time),
         });
@@ -261,11 +262,19 @@ export class SequenceRun {
     return this.#keep(reply, "asOf");
   }
 
-  /** Measures the partition, but for how far its time is ahead: a test sets each store's clock. */
+  /** Measures the partition, but for what depends on the store's clock, machine or order. */
   async #measure(): Promise<unknown> {
     const sizes = await this.#harness.store.measure();
     const size = sizes.find(({ partition }) => partition === PARTITION) ?? {};
-    return Object.fromEntries(Object.entries(size).filter(([name]) => name !== "aheadMs"));
+    const own = ["aheadMs", "memory", "idleSamplesMs"];
+    const query = { partition: PARTITION, tenantId: TENANT, days: 2 };
+    const firstDay = Math.floor((START_MS + this.#nowMs) / DAY_MS) - 1;
+    const { days, ...now } = await this.#harness.store.readStatistics({ ...query, firstDay });
+    return {
+      ...Object.fromEntries(Object.entries(size).filter(([name]) => !own.includes(name))),
+      ...now,
+      days: days.map(({ counts }) => Object.fromEntries(counts)),
+    };
   }
 
   /** Creates a session; one that recovers another is mostly of the same tenant and subject. */

@@ -1,14 +1,19 @@
 import {
   GetStatsRequest,
   ListWatchersRequest,
+  type PeriodStats,
+  ReapSessionsRequest,
+  RevocationReason,
   ValidationOutcome,
   type Watcher,
 } from "@coatcheck/proto";
 import type { Command } from "commander";
 
+import { parseCount } from "./audit.js";
 import { call } from "./connection.js";
+import { CommandError, EXIT } from "./exit.js";
 import type { Operator, Runner } from "./operator.js";
-import { durationMs, enumName, revisionText } from "./print.js";
+import { durationMs, enumName, instantText, revisionText, type Row } from "./print.js";
 
 const WATCHER_COLUMNS = [
   "client",
@@ -22,13 +27,40 @@ const WATCHER_COLUMNS = [
   "caller",
 ];
 
-/** Adds `stats` and `watchers`. */
+const PERIOD_COLUMNS = [
+  "day",
+  "created",
+  "rejected",
+  "revoked",
+  "expired",
+  "peak",
+  "subjects",
+  "average_s",
+];
+
+/** Adds `stats`, `reap` and `watchers`. */
 export function addAdminCommands(program: Command, run: Runner): void {
   program
     .command("stats")
-    .description("what the replica has done and holds")
-    .action(async () => {
-      await run(printStats);
+    .description(
+      "what the replica has done and holds; with an option, the sessions of the last days",
+    )
+    .option("--days <count>", "so many days (UTC) up to today, at most 31", parseCount)
+    .option("--tenant <tenant>", "only of this tenant")
+    .action(async ({ days, tenant }: { readonly days?: number; readonly tenant?: string }) => {
+      await run(async (operator) => {
+        if (days === undefined && tenant === undefined) await printStats(operator);
+        else await printPeriod(operator, { days: days ?? 1, tenantId: tenant ?? "" });
+      });
+    });
+  program
+    .command("reap")
+    .description("clear away what is over until nothing is due, as replicas do by themselves")
+    .option("--once", "one round, also where more is due")
+    .action(async ({ once = false }: { readonly once?: boolean }) => {
+      await run(async (operator) => {
+        await reap(operator, once);
+      });
     });
   program
     .command("watchers")
@@ -59,6 +91,67 @@ async function printStats({ connection, print }: Operator): Promise<void> {
     ...outcomes,
     heads: stats.heads.map(revisionText),
   });
+}
+
+async function printPeriod(
+  { connection, print }: Operator,
+  request: GetStatsRequest,
+): Promise<void> {
+  const getStats = connection.admin.getStats.bind(connection.admin);
+  const { period, days, activeSessions } = await call(connection, getStats, request);
+  if (period === undefined) {
+    throw new CommandError(EXIT.failed, "The authority is of a version that keeps no statistics");
+  }
+  const active = Number(activeSessions);
+  print.list(PERIOD_COLUMNS, [
+    ...days.map(viewPeriod),
+    { ...viewPeriod(period), day: "all", active },
+  ]);
+  print.note(`${active} active now. --json has the reasons and the histogram of durations.`);
+  if (period.partial) print.note("Some may be missing: there were too many tenants on a day.");
+}
+
+function viewPeriod(stats: PeriodStats): Row {
+  const details = [
+    ...stats.revoked.map(
+      ({ reason, count }) =>
+        [`revoked_${enumName(RevocationReason, reason)}`, Number(count)] as const,
+    ),
+    ...stats.durations.map(
+      ({ upTo, count }) =>
+        [
+          upTo === undefined ? "lasted_longer" : `lasted_up_to_${Number(upTo.seconds)}s`,
+          Number(count),
+        ] as const,
+    ),
+  ];
+  return {
+    day: instantText(stats.from).slice(0, 10),
+    created: Number(stats.created),
+    rejected: Number(stats.rejected),
+    ended: Number(stats.ended),
+    revoked: stats.revoked.reduce((sum, { count }) => sum + Number(count), 0),
+    expired: Number(stats.expiredIdle + stats.expiredAbsolute),
+    expired_idle: Number(stats.expiredIdle),
+    expired_absolute: Number(stats.expiredAbsolute),
+    peak: Number(stats.peakSessions),
+    subjects: Number(stats.uniqueSubjects),
+    average_s: stats.averageDuration && Number(stats.averageDuration.seconds),
+    partial: stats.partial,
+    ...Object.fromEntries(details),
+  };
+}
+
+async function reap({ connection, print }: Operator, isOnce: boolean): Promise<void> {
+  const reapSessions = connection.admin.reapSessions.bind(connection.admin);
+  let removed = 0;
+  let more: boolean;
+  do {
+    const round = await call(connection, reapSessions, ReapSessionsRequest.create());
+    removed += Number(round.removed);
+    ({ more } = round);
+  } while (more && !isOnce);
+  print.one({ removed, more });
 }
 
 async function printWatchers({ connection, print }: Operator): Promise<void> {

@@ -87,6 +87,7 @@ function viewEvent(event: AuditEvent): Row {
     event_id: event.eventId,
     method: event.method.replace(/^coatcheck\.v1\.(?:\w+\/)?/, ""),
     caller: event.caller,
+    origin: event.origin,
     tenant_id: event.tenantId,
     subject: event.subject,
     session_id: event.sessionId,

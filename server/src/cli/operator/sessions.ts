@@ -71,8 +71,17 @@ export function addSessionCommands(program: Command, run: Runner): Command {
     .action(async (sessionId: string) => {
       await run(async ({ connection, print }) => {
         const get = connection.sessions.getSession.bind(connection.sessions);
-        const { session } = await call(connection, get, GetSessionRequest.create({ sessionId }));
-        if (session !== undefined) print.one(viewSession(session));
+        const { session, usage } = await call(
+          connection,
+          get,
+          GetSessionRequest.create({ sessionId }),
+        );
+        if (session === undefined) return;
+        print.one({
+          ...viewSession(session),
+          age_s: usage?.age && Number(usage.age.seconds),
+          recorded_uses: usage && Number(usage.recordedUses),
+        });
       });
     });
   addRevoke(sessions, run);

@@ -29,6 +29,10 @@ export interface EnvironmentSettings {
   readonly metricsListen: ListenAddress | undefined;
   /** The path of the file that gets the audit trail. Undefined: none does. */
   readonly auditPath: string | undefined;
+  /** True if nothing is written to the audit trail. */
+  readonly noAudit: boolean;
+  /** The path of the file that gets ended sessions. Undefined: none does. */
+  readonly archivePath: string | undefined;
   readonly logLevel: LogLevel;
   /** The staleness bound L, in ms. */
   readonly maxStalenessMs: number;
@@ -75,6 +79,8 @@ const schema = z.strictObject({
   COATCHECK_DANGEROUS_REDIS: flag,
   COATCHECK_METRICS_LISTEN: z.string().optional(),
   COATCHECK_AUDIT_FILE: path,
+  COATCHECK_NO_AUDIT: flag,
+  COATCHECK_ARCHIVE_FILE: path,
   COATCHECK_LOG_LEVEL: z.enum(LOG_LEVELS).default(VARIABLES.COATCHECK_LOG_LEVEL.default),
   COATCHECK_MAX_STALENESS: z.string().default(VARIABLES.COATCHECK_MAX_STALENESS.default),
   COATCHECK_TLS_CERT: path,
@@ -129,6 +135,8 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
         ? undefined
         : parseMetricsListen("COATCHECK_METRICS_LISTEN", variables.COATCHECK_METRICS_LISTEN),
     auditPath: variables.COATCHECK_AUDIT_FILE,
+    noAudit: variables.COATCHECK_NO_AUDIT,
+    archivePath: variables.COATCHECK_ARCHIVE_FILE,
     logLevel: variables.COATCHECK_LOG_LEVEL,
     maxStalenessMs: parseStaleness(variables.COATCHECK_MAX_STALENESS),
     tls,

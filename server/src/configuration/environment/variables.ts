@@ -53,6 +53,15 @@ export const VARIABLES = {
     bound: "a port of this machine, or host:port",
     meaning: "The address for Prometheus. Without it: no metrics",
   },
+  COATCHECK_NO_AUDIT: {
+    ...FLAG,
+    meaning: "Writes nothing to the audit trail, so nobody can tell later who did what",
+  },
+  COATCHECK_ARCHIVE_FILE: {
+    bound: "the path of a file",
+    meaning:
+      "The [archive](analytics.md#the-archive) of ended sessions, as JSON lines. Without it: none",
+  },
   COATCHECK_AUDIT_FILE: {
     bound: "the path of a file",
     meaning:

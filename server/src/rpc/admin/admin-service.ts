@@ -1,8 +1,8 @@
-import type {
-  AdminServiceServer,
+import {
+  type AdminServiceServer,
   GetStatsResponse,
-  IncidentMode as WireIncidentMode,
-  ListAuditEventsRequest,
+  type IncidentMode as WireIncidentMode,
+  type ListAuditEventsRequest,
 } from "@coatcheck/proto";
 
 import type { ValidationOutcome } from "../../session/outcome.js";
@@ -25,6 +25,8 @@ import { batchRevokeSessions } from "./batch-revoke-sessions.js";
 import { findSessions } from "./find-sessions.js";
 import { listAuditEvents } from "./list-audit-events.js";
 import { listWatchers, type WatchersEnvironment } from "./list-watchers.js";
+import { readPeriod } from "./period-stats.js";
+import { reapSessions } from "./reap-sessions.js";
 import { revokeAllSessions, type RevokingEnvironment } from "./revoke-all-sessions.js";
 import { type IncidentEnvironment, setIncidentMode } from "./set-incident-mode.js";
 
@@ -65,10 +67,15 @@ export function createAdminService(
   const { store, counters, waits, rates } = environment;
   const revoking = { store: store.sessions, counters, waits, rates };
   return {
-    getStats: unary(calls, async (request) => {
+    getStats: unary(calls, async (request, context) => {
       enforceRules(GET_STATS_RULES, request);
-      return toWireStats(await environment.stats());
+      return {
+        ...GetStatsResponse.create(),
+        ...(request.tenantId === "" && toWireStats(await environment.stats())),
+        ...(request.days > 0 && (await readPeriod(store, request, context))),
+      };
     }),
+    reapSessions: unary(calls, (request, context) => reapSessions(store, request, context)),
     listAuditEvents: unary(calls, (request, context) =>
       listAuditEvents(store.audit, datedBy(store, request), context),
     ),
@@ -97,7 +104,9 @@ function datedBy(store: Store, request: ListAuditEventsRequest): ListAuditEvents
   return { ...request, maxAge: undefined, since: millisToTimestamp(sinceMs) };
 }
 
-function toWireStats(stats: AuthorityStats): GetStatsResponse {
+function toWireStats(
+  stats: AuthorityStats,
+): Omit<GetStatsResponse, "activeSessions" | "period" | "days"> {
   return {
     serverVersion: stats.serverVersion,
     store: stats.store,

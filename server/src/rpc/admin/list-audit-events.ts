@@ -21,7 +21,7 @@ import {
 } from "../wire/convert.js";
 
 /*
- * ListAuditEvents makes one list of two streams in each of sixteen partitions, newest first.
+ * ListAuditEvents makes one list of three streams in each of sixteen partitions, newest first.
  *
  * All entries have one order: by instant, and within an instant by stream and place in the
  * stream. So a page ends at one place, whatever the number of streams, and the page token is
@@ -46,6 +46,8 @@ const SOURCES = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
   AUDIT_STREAMS.map((stream) => ({ partition, stream })),
 )
   .flat()
+  // Expiries come last, so that the page tokens of a version without them mean the same.
+  .sort((a, b) => Number(a.stream === "expired") - Number(b.stream === "expired"))
   .map((at, source) => ({ ...at, source }));
 
 /** A place in the whole list. */
@@ -154,6 +156,7 @@ function toWireAuditEvent(entry: AuditEntry): AuditEvent {
     at: millisToTimestamp(entry.place.atMs),
     method: entry.method,
     caller: entry.caller,
+    origin: entry.origin ?? "",
     tenantId: entry.tenantId,
     subject: entry.subject,
     sessionId: entry.sessionId,

@@ -27,6 +27,8 @@ const WEIGHT_MAX = 256;
 interface PerItem<Field> {
   readonly of: Field;
   readonly each: number;
+  /** The number where the request gives none. @default PAGE_SIZE_DEFAULT */
+  readonly otherwise?: number;
 }
 
 type UnaryMethod = Exclude<MethodName, "watchRevocations">;
@@ -51,7 +53,10 @@ export const WEIGHTS: {
   revokeTenantSessions: 16,
   recoverSession: 1,
   syncRevocations: 1,
-  getStats: 1,
+  // Each day is read in 16 partitions, one after the other.
+  getStats: { of: "days", each: 4, otherwise: 0 },
+  // Steps of 25 sessions that follow each other.
+  reapSessions: 128,
   // Up to 4,000 entries are looked at for a page, in pieces that follow each other.
   listAuditEvents: 128,
   // Up to 10,000 instances are sorted for a page.
@@ -71,15 +76,16 @@ export function weigh(path: string, request: unknown): number {
   if (typeof request !== "object" || request === null) {
     return 1;
   }
-  const weight = typeof row === "number" ? row : row.each * countOf(Reflect.get(request, row.of));
+  const weight =
+    typeof row === "number" ? row : row.each * countOf(Reflect.get(request, row.of), row.otherwise);
   const heavier = Math.ceil(Math.max(weight, sizeOf(request) / BYTES_OF_ONE));
   return Math.min(Math.max(1, heavier), WEIGHT_MAX);
 }
 
 /** Counts the items of a list, or the entries of a page of that size. */
-function countOf(value: unknown): number {
+function countOf(value: unknown, otherwise = PAGE_SIZE_DEFAULT): number {
   if (Array.isArray(value)) {
     return value.length;
   }
-  return typeof value === "number" && value > 0 ? value : PAGE_SIZE_DEFAULT;
+  return typeof value === "number" && value > 0 ? value : otherwise;
 }

@@ -3,12 +3,14 @@ import {
   type GetStatsRequest,
   type ListAuditEventsRequest,
   type ListWatchersRequest,
+  type ReapSessionsRequest,
   type RevokeAllSessionsRequest,
   SessionState,
   type SetIncidentModeRequest,
 } from "@coatcheck/proto";
 
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
+import { STATISTICS_DAYS_MAX } from "../../store/statistics.js";
 import { ceilMillis } from "../wire/convert.js";
 import {
   duration,
@@ -37,8 +39,17 @@ const AUDIT_PAGE_MAX = 500;
 /** The longest incident, in ms: 7 days. One that is needed longer is a configuration. */
 const INCIDENT_MS_MAX = 7 * 24 * 3_600_000;
 
-/** The rules of GetStats: it asks for nothing. */
-export const GET_STATS_RULES = rulesOf<GetStatsRequest>({});
+/** The rules of GetStats. */
+export const GET_STATS_RULES = rulesOf<GetStatsRequest>({
+  days: [inRange("days", (m) => m.days, { min: 0, max: STATISTICS_DAYS_MAX })],
+  tenantId: [
+    identifier("tenant_id", (m) => m.tenantId, NAME_BYTES),
+    plain("tenant_id", "empty where days is 0", (m) => m.tenantId === "" || m.days > 0),
+  ],
+});
+
+/** The rules of ReapSessions: it asks for nothing. */
+export const REAP_RULES = rulesOf<ReapSessionsRequest>({});
 
 /** Watchers on one page: the largest take 1000 bytes each, and clients of gRPC take 4 MB by default. */
 export const WATCHERS_PAGE_MAX = 4000;

@@ -72,7 +72,7 @@ export async function createSession(
       {
         ...command.command,
         tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
-        audit: context.origin,
+        audit: { ...context.origin, origin: request.origin },
       },
       () => context.isAwaited(),
     ),
@@ -85,6 +85,10 @@ export async function createSession(
     throw requestSuperseded(result.sessionId);
   }
   countCreation(environment, result);
+  if (!result.repeated) {
+    const fields = { sessionId: result.sessionId, tenantId, origin: request.origin };
+    environment.log.debug({ ...fields, caller: context.caller.name }, "a session was created");
+  }
   return {
     session: sessionOf(result.record),
     token: issue.token,

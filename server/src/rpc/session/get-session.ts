@@ -4,7 +4,7 @@ import type { Caller } from "../../callers/caller.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { GET_RULES } from "../rules/session-rules.js";
-import { sessionOf } from "../wire/session-codec.js";
+import { sessionOf, usageOf } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
@@ -20,7 +20,7 @@ export async function getSession(
   if (record === undefined) {
     throw sessionNotFound(request.sessionId);
   }
-  return { session: sessionOf(record) };
+  return { session: sessionOf(record), usage: usageOf(record) };
 }
 
 /** The refusal of a session id that names nothing. */

@@ -1,4 +1,5 @@
 import type { Clock } from "../../base/clock.js";
+import type { Log } from "../../base/log.js";
 import type { Turns } from "../../base/turns.js";
 import type { DeniedNames } from "../../session/denied-names.js";
 import type { RevocationReason, ValidationOutcome } from "../../session/outcome.js";
@@ -39,6 +40,7 @@ export interface SessionEnvironment {
   /** The bounds that hold now, also in an incident. */
   readonly incidents: IncidentBoard;
   readonly counters: SessionCounters;
+  readonly log: Log;
   readonly rates: RateLimits;
   /** Waits until revocations have gone as far as their callers ask. */
   readonly waits: RevocationWaits;

@@ -1,8 +1,8 @@
-import { Session, SessionState } from "@coatcheck/proto";
+import { Session, SessionState, type SessionUsage } from "@coatcheck/proto";
 
 import type { StatedFacts } from "../../session/rules/checks.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
-import { floorMillis, millisToTimestamp, toWireEnd } from "./convert.js";
+import { floorMillis, millisToDuration, millisToTimestamp, toWireEnd } from "./convert.js";
 
 /*
  * Encodes and decodes sessions.
@@ -93,4 +93,10 @@ export function statedFacts(
 /** Sorts attributes, so that equal maps encode and hash equally. */
 export function sortedAttributes(attributes: ReadonlyMap<string, string>): Map<string, string> {
   return new Map([...attributes].sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** Tells how long and how much a session was used. */
+export function usageOf({ createdAtMs, end, nowMs, recordedUses }: SessionRecord): SessionUsage {
+  const ageMs = Math.max(0, Math.floor((end?.atMs ?? nowMs) - createdAtMs));
+  return { age: millisToDuration(ageMs), recordedUses: BigInt(recordedUses) };
 }

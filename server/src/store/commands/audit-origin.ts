@@ -4,4 +4,6 @@ export interface AuditOrigin {
   readonly method: string;
   /** The calling service; "local" where none is configured. */
   readonly caller: string;
+  /** The service and instance that a creation names as its origin. */
+  readonly origin?: string | undefined;
 }

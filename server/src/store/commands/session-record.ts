@@ -14,6 +14,8 @@ export interface SessionRecord {
   readonly absoluteDeadlineMs: number;
   readonly updatedAtMs: number;
   readonly version: number;
+  /** The uses that were written: at most one in a touch interval. */
+  readonly recordedUses: number;
   readonly issued: Revision;
   /** Present where `state` is not `active`. */
   readonly end: SessionEnd | undefined;

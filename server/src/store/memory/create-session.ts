@@ -105,10 +105,13 @@ function makeRoom(creation: Creation): Step {
   }
   const decision = applyBothLimits(survey, { subject: limit, device });
   if (decision.kind === "device-full") {
-    return decision;
+    return reject(creation, decision);
   }
   if (decision.kind === "deny") {
-    return { kind: "limit-reached", liveSessions: survey.counted - survey.dead.length };
+    return reject(creation, {
+      kind: "limit-reached",
+      liveSessions: survey.counted - survey.dead.length,
+    });
   }
   if (!survey.isWhole) {
     const surplus = findSurplus(survey.live, limit);
@@ -127,7 +130,7 @@ function makeRoom(creation: Creation): Step {
   if (isTenantFull(partition, command, ending)) {
     // Not for what a cutoff has ended already, once it is settled.
     if (partition.settling === undefined || progress.settled >= SETTLING_STEPS_MAX) {
-      return { kind: "tenant-full" };
+      return reject(creation, { kind: "tenant-full" });
     }
     settleSessions(partition, 0);
     const settled = progress.settled + 1;
@@ -147,6 +150,11 @@ function makeRoom(creation: Creation): Step {
     handOver(partition, creation.recovered, record);
   }
   return remember(creation, record, [...(progress.all ?? []), ...decision.evict]);
+}
+
+function reject({ partition, command, nowMs }: Creation, refusal: Step): Step {
+  partition.statistics.countRejection(keyDigest(command.tenantId), nowMs);
+  return refusal;
 }
 
 /** The limit of the new session's device; none where there is no device, or all have to go. */
@@ -290,6 +298,7 @@ function newRecord(
     lastSeenAtMs: nowMs,
     updatedAtMs: nowMs,
     version: 1,
+    recordedUses: 0,
     issued: revision,
     issuedFirst: revision,
     tokens: { current: command.tokenDigest, previous: undefined, retired: [] },

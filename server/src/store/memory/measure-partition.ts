@@ -1,16 +1,28 @@
 import { AUDIT_STREAMS } from "../audit-trail.js";
-import type { PartitionSize } from "../store-measure.js";
+import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-measure.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
 /** Counts what a partition holds, for the metrics. */
 export function measurePartition(partition: MemoryPartition): PartitionSize {
+  const { statistics } = partition;
+  const nowMs = partition.now();
+  const stride = Math.ceil(partition.records.size / IDLE_SAMPLES_MAX);
   return {
     partition: partition.partition,
-    liveSessions: partition.liveSessions,
+    liveSessions: partition.counts.total,
     keptSessions: partition.records.size,
-    expiredSessions: partition.expiredSessions,
+    expiredSessions: statistics.expired,
     logEvents: partition.log.size,
     aheadMs: partition.aheadMs,
-    audit: AUDIT_STREAMS.map((stream) => partition.audit.measure(stream, partition.now())),
+    peakSessions: statistics.peak,
+    reapedSessions: statistics.reaped,
+    reaperLagMs: Math.max(0, nowMs - partition.queue.firstAtMs),
+    lasted: new Map(statistics.lasted),
+    idleSamplesMs: [...partition.records.values()]
+      .filter(({ ended }, index) => index % stride === 0 && ended === undefined)
+      .map(({ lastSeenAtMs }) => nowMs - lastSeenAtMs),
+    archiveWaiting: partition.archive.size,
+    memory: undefined,
+    audit: AUDIT_STREAMS.map((stream) => partition.audit.measure(stream, nowMs)),
   };
 }

@@ -3,6 +3,7 @@ import { randomInt } from "node:crypto";
 import type { Clock, Timer } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
 import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.js";
+import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
 import type { CreateCommand, CreateStep } from "../commands/create-session.js";
 import { createInSteps } from "../create-in-steps.js";
@@ -12,11 +13,13 @@ import type { Replication } from "../replication.js";
 import type { RevocationLog } from "../revocation-log.js";
 import type { SessionStore } from "../session-store.js";
 import { Settler } from "../settler.js";
+import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
 import { StoreFullError, StoreUnavailableError } from "../store-error.js";
 import type { PartitionSize, StoreCondition } from "../store-measure.js";
 import type { Store, StoreOptions } from "../store.js";
 import { appendDenied } from "./append-denied.js";
 import { type CreateProgress, createSession } from "./create-session.js";
+import { exportArchive } from "./export-archive.js";
 import { findSessions } from "./find-sessions.js";
 import { listSessions } from "./list-sessions.js";
 import { measurePartition } from "./measure-partition.js";
@@ -24,6 +27,7 @@ import { MemoryPartition } from "./partition/memory-partition.js";
 import { pullRevocations } from "./pull-revocations.js";
 import { exportAudit, readAudit } from "./read-audit.js";
 import { readSession } from "./read-session.js";
+import { readStatistics } from "./read-statistics.js";
 import { reapSessions } from "./reap-sessions.js";
 import { replaceSession } from "./replace-session.js";
 import { revokeDevice } from "./revoke-device.js";
@@ -159,6 +163,14 @@ class ProcessStore implements MemoryStore {
 
   async setIncident(command: SetIncidentCommand): Promise<SetIncidentResult> {
     return await this.#answer(() => setIncident(this.#at(command.partition), command));
+  }
+
+  async exportArchive(step: ArchiveStep): Promise<ArchiveBatch | undefined> {
+    return await this.#answer(() => exportArchive(this.#at(step.partition), step));
+  }
+
+  async readStatistics(query: StatisticsQuery): Promise<PartitionStatistics> {
+    return await this.#answer(() => readStatistics(this.#at(query.partition), query));
   }
 
   async deploymentId(): Promise<string> {

@@ -33,12 +33,17 @@ function reapOne(partition: MemoryPartition, record: MemoryRecord, nowMs: number
     return;
   }
   const retainedMs = retainedUntilMs(record, verdict);
+  if (record.ended === undefined) {
+    if (isRecoverable(record, verdict, nowMs)) {
+      partition.schedule(record, Math.min(retainedMs, record.absoluteDeadlineMs));
+      return;
+    }
+    partition.settle(record, verdict);
+  }
   const untilMs =
     nowMs < retainedMs ? retainedMs : (keptForHeirMs(partition, record, nowMs) ?? retainedMs);
   if (nowMs >= untilMs) {
     partition.delete(record);
-  } else if (record.ended === undefined && !isRecoverable(record, verdict, nowMs)) {
-    partition.settle(record, verdict);
   } else {
     partition.schedule(record, untilMs);
   }

@@ -26,7 +26,7 @@ export async function createSession(
     const reply = await mutateSession(link, command.sessionId, {
       script: "create_session",
       attempt: "create a session",
-      command: { ...encoded, progress },
+      command: { ...encoded, audit_max: link.auditLength, progress },
       facts: command.facts,
     });
     return decodeStep(reply, command);

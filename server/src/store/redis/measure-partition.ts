@@ -1,8 +1,9 @@
 import { PARTITION_COUNT } from "../../session/partition.js";
 import { AUDIT_STREAMS } from "../audit-trail.js";
-import type { PartitionSize } from "../store-measure.js";
+import { LASTED_BUCKETS } from "../statistics.js";
+import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-measure.js";
 import type { RedisLink } from "./link/redis-link.js";
-import { ReplyList } from "./reply/reply.js";
+import { readCounts, ReplyList } from "./reply/reply.js";
 
 /** Measures every partition; one that does not answer is missing. */
 export async function measurePartitions(link: RedisLink): Promise<readonly PartitionSize[]> {
@@ -18,9 +19,11 @@ async function measurePartition(link: RedisLink, partition: number): Promise<Par
     partition,
     attempt: "measure a partition",
     keys: [link.keys.head(partition)],
-    args: [],
+    args: [IDLE_SAMPLES_MAX, "peak", "reaped", "lasted", ...LASTED_BUCKETS],
   });
   const counts = new ReplyList(reply);
+  const fields = readCounts(counts.list(6));
+  const [memory, idle] = [counts.list(8), counts.list(9)];
   return {
     partition,
     liveSessions: counts.number(0),
@@ -28,8 +31,15 @@ async function measurePartition(link: RedisLink, partition: number): Promise<Par
     expiredSessions: counts.number(2),
     logEvents: counts.number(3),
     aheadMs: counts.number(4),
+    peakSessions: fields.get("peak") ?? 0,
+    reapedSessions: fields.get("reaped") ?? 0,
+    lasted: new Map([...fields].filter(([name]) => name.startsWith("lasted"))),
+    reaperLagMs: counts.number(7),
+    memory: { usedBytes: memory.number(0), limitBytes: memory.number(1) },
+    idleSamplesMs: Array.from({ length: idle.length }, (_, position) => idle.number(position)),
+    archiveWaiting: counts.number(10),
     audit: AUDIT_STREAMS.map((stream, position) => {
-      const trail = counts.list(5 + position);
+      const trail = counts.list(5).list(position);
       return {
         stream,
         entries: trail.number(0),

@@ -96,6 +96,7 @@ function decodeEntry(partition: number, place: number, entry: string): AuditEntr
     eventId: fields.get("id") ?? "",
     method: fields.get("method") ?? "",
     caller: fields.get("caller") ?? "",
+    origin: fields.get("origin"),
     tenantId: fields.get("tenant") ?? "",
     subject: fields.get("subject") ?? "",
     sessionId: fields.get("session") ?? "",

@@ -10,7 +10,9 @@ export async function reapSessions(
     partition,
     attempt: "reap sessions",
     keys: [link.keys.head(partition)],
-    args: [limit, auditRetentionMs],
+    args: [
+      JSON.stringify({ limit, audit_retention: auditRetentionMs, audit_max: link.auditLength }),
+    ],
   });
   return typeof looked === "number" ? looked : 0;
 }

@@ -4,17 +4,21 @@ import { type Clock, systemClock, type Timer } from "../../base/clock.js";
 import { type Log, silentLog } from "../../base/log.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
+import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
+import { reapRound } from "../reaping.js";
 import type { Replication } from "../replication.js";
 import type { RevocationLog } from "../revocation-log.js";
 import type { SessionStore } from "../session-store.js";
 import { Settler } from "../settler.js";
+import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
 import type { PartitionSize, StoreCondition } from "../store-measure.js";
 import type { Store, StoreOptions } from "../store.js";
 import { appendDenied } from "./append-denied.js";
 import { createSession } from "./create-session.js";
 import { Fitness, UnfitRedisError } from "./doctor/fitness.js";
+import { exportArchive } from "./export-archive.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
 import { findSessions } from "./find-sessions.js";
 import { createPlainClient, parseRedisUrl, type RedisCredentials } from "./link/connection.js";
@@ -32,6 +36,7 @@ import { listSessions } from "./list-sessions.js";
 import { measurePartitions } from "./measure-partition.js";
 import { exportAudit, readAudit } from "./read-audit.js";
 import { readSession } from "./read-session.js";
+import { readStatistics } from "./read-statistics.js";
 import { reapSessions } from "./reap-sessions.js";
 import { RedisLog } from "./redis-log.js";
 import { replaceSession } from "./replace-session.js";
@@ -84,12 +89,6 @@ export const COMMAND_TIMEOUT_MS = 300;
 
 /** Longer than any failover that still lets the promoted Redis serve what it has. */
 const REMEMBER_FOR_MS = 300_000;
-
-/** The number of sessions that one script of the reaper looks at: a millisecond or two of Redis. */
-const REAP_BATCH = 50;
-
-/** The most scripts of one round in one partition. The other sessions wait for the next round. */
-const REAP_BATCHES_MAX = 20;
 
 /** Makes the store. `start` connects it. */
 export function createRedisStore(options: RedisStoreOptions): Store {
@@ -196,6 +195,14 @@ class RedisStore implements Store {
 
   async setIncident(command: SetIncidentCommand): Promise<SetIncidentResult> {
     return await setIncident(this.#lines.calls, command);
+  }
+
+  async exportArchive(step: ArchiveStep): Promise<ArchiveBatch | undefined> {
+    return await exportArchive(this.#lines.calls, step);
+  }
+
+  async readStatistics(query: StatisticsQuery): Promise<PartitionStatistics> {
+    return await readStatistics(this.#lines.calls, query);
   }
 
   async deploymentId(): Promise<string> {
@@ -315,14 +322,7 @@ class RedisStore implements Store {
     await this.#lines.prepare();
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       // One that cannot be reaped, because its slot is being moved, does not keep the others.
-      await this.#reap(partition).catch(ignore);
-    }
-  }
-
-  async #reap(partition: number): Promise<void> {
-    let looked = REAP_BATCH;
-    for (let round = 0; round < REAP_BATCHES_MAX && looked === REAP_BATCH; round += 1) {
-      looked = await this.sessions.reap(partition, REAP_BATCH);
+      await reapRound(this.sessions, partition).catch(ignore);
     }
   }
 }

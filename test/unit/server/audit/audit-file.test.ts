@@ -10,7 +10,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { AuditFile } from "#server/audit/audit-file.js";
+import { createAuditFile } from "#server/audit/audit-file.js";
+import type { FileSink } from "#server/audit/file-sink.js";
 import type { AuditTrail } from "#server/store/audit-trail.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { Store } from "#server/store/store.js";
@@ -48,8 +49,8 @@ function makeStore(auditLength = 1_000): Store {
   return createMemoryStore({ clock, ...bounds, auditLength });
 }
 
-function open(trail: Pick<AuditTrail, "export"> = store.audit): AuditFile {
-  return new AuditFile({ trail, path, clock, log });
+function open(trail: Pick<AuditTrail, "export"> = store.audit): FileSink {
+  return createAuditFile(trail, { path, clock, log });
 }
 
 async function deny(...eventIds: readonly string[]): Promise<void> {

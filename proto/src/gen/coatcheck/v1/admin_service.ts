@@ -24,8 +24,18 @@ import { Revision } from "./revision.js";
 import { InitiatingEntity, RevocationReason, Session, SessionState, ValidationOutcome } from "./session.js";
 import { Propagation } from "./session_service.js";
 
-/** Nothing to say. */
+/** The period and the tenant to tell of. */
 export interface GetStatsRequest {
+  /**
+   * The days (UTC) of the period, of which the last is today; at most 31. 0: no
+   * period, and the answer needs no store.
+   */
+  days: number;
+  /**
+   * Only of this tenant; needs `days`. The answer then says nothing of the replica,
+   * which serves others too. Empty: all, for a caller of every tenant.
+   */
+  tenantId: string;
 }
 
 /** Counters of this replica since it started, and gauges of now. */
@@ -57,7 +67,94 @@ export interface GetStatsResponse {
   /** The deployment. */
   deploymentId: string;
   /** The incident mode as this replica acts on it. Absent where none is running. */
-  incident: IncidentMode | undefined;
+  incident:
+    | IncidentMode
+    | undefined;
+  /**
+   * The sessions without a written end now, where a period was asked for. One that
+   * can still be recovered has not ended.
+   */
+  activeSessions: bigint;
+  /** The whole period, of all replicas. Absent where none was asked for. */
+  period:
+    | PeriodStats
+    | undefined;
+  /** Each day of it, oldest first. */
+  days: PeriodStats[];
+}
+
+/** The sessions of a day, or of several. */
+export interface PeriodStats {
+  /** The beginning of the first day, by the store's clock. */
+  from:
+    | Timestamp
+    | undefined;
+  /** Sessions created, by a login or a recovery too. */
+  created: bigint;
+  /** Creations that the limit of a subject, a device or the tenant refused. */
+  rejected: bigint;
+  /**
+   * Sessions whose end was written, each once: those of the next three fields, and
+   * those whose record was gone by then.
+   */
+  ended: bigint;
+  /** Those that were revoked. */
+  revoked: PeriodStats_Revoked[];
+  /** Those that were not used in time, and not recovered. */
+  expiredIdle: bigint;
+  /** Those that reached their absolute deadline. */
+  expiredAbsolute: bigint;
+  /**
+   * The most sessions at once. Never too few: within one hour, the peaks of the
+   * partitions are added although they may have been at different instants.
+   */
+  peakSessions: bigint;
+  /** An estimate of the different subjects that got a session (HyperLogLog). */
+  uniqueSubjects: bigint;
+  /**
+   * The mean time from creation to end, without sessions that were REPLACED and so
+   * go on. Absent where none ended.
+   */
+  averageDuration:
+    | Duration
+    | undefined;
+  /** The histogram of these times. */
+  durations: PeriodStats_Bucket[];
+  /**
+   * True if something of the tenant may be missing: more tenants came than have
+   * statistics of their own.
+   */
+  partial: boolean;
+}
+
+/** The sessions that were revoked for one reason. */
+export interface PeriodStats_Revoked {
+  /** The reason. */
+  reason: RevocationReason;
+  /** Their number. */
+  count: bigint;
+}
+
+/** The sessions that lasted longer than those of the bucket before. */
+export interface PeriodStats_Bucket {
+  /** The longest of them, in whole seconds. Absent in the last bucket. */
+  upTo:
+    | Duration
+    | undefined;
+  /** Their number. */
+  count: bigint;
+}
+
+/** Nothing to say. */
+export interface ReapSessionsRequest {
+}
+
+/** The result of a round of the reaper. */
+export interface ReapSessionsResponse {
+  /** The records that were deleted while the call lasted, by any replica. */
+  removed: bigint;
+  /** True if more was due than one round looks at. */
+  more: boolean;
 }
 
 /** A deployment that is tightened for a time. */
@@ -126,7 +223,8 @@ export interface AuditEvent {
     | undefined;
   /**
    * The full method name. "reassertion": a replica of the authority said again what
-   * its store had lost in a failover.
+   * its store had lost in a failover. "expiry": a session expired for good, as
+   * `reason_admin` says: EXPIRED_IDLE or EXPIRED_ABSOLUTE.
    */
   method: string;
   /** The calling service. */
@@ -149,6 +247,8 @@ export interface AuditEvent {
     | undefined;
   /** The status the call was answered with, as a gRPC code. */
   statusCode: number;
+  /** The service and instance that CreateSession named as the origin. */
+  origin: string;
 }
 
 /** The page to read. */
@@ -343,11 +443,17 @@ export interface SetIncidentModeResponse {
 }
 
 function createBaseGetStatsRequest(): GetStatsRequest {
-  return {};
+  return { days: 0, tenantId: "" };
 }
 
 export const GetStatsRequest: MessageFns<GetStatsRequest> = {
-  encode(_: GetStatsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: GetStatsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.days !== 0) {
+      writer.uint32(8).uint32(message.days);
+    }
+    if (message.tenantId !== "") {
+      writer.uint32(18).string(message.tenantId);
+    }
     return writer;
   },
 
@@ -364,6 +470,22 @@ export const GetStatsRequest: MessageFns<GetStatsRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.days = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -379,8 +501,10 @@ export const GetStatsRequest: MessageFns<GetStatsRequest> = {
   create<I extends Exact<DeepPartial<GetStatsRequest>, I>>(base?: I): GetStatsRequest {
     return GetStatsRequest.fromPartial(base ?? ({} as any));
   },
-  fromPartial<I extends Exact<DeepPartial<GetStatsRequest>, I>>(_: I): GetStatsRequest {
+  fromPartial<I extends Exact<DeepPartial<GetStatsRequest>, I>>(object: I): GetStatsRequest {
     const message = createBaseGetStatsRequest();
+    message.days = object.days ?? 0;
+    message.tenantId = object.tenantId ?? "";
     return message;
   },
 };
@@ -399,6 +523,9 @@ function createBaseGetStatsResponse(): GetStatsResponse {
     maxStaleness: undefined,
     deploymentId: "",
     incident: undefined,
+    activeSessions: 0n,
+    period: undefined,
+    days: [],
   };
 }
 
@@ -448,6 +575,18 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
     }
     if (message.incident !== undefined) {
       IncidentMode.encode(message.incident, writer.uint32(98).fork()).join();
+    }
+    if (message.activeSessions !== 0n) {
+      if (BigInt.asUintN(64, message.activeSessions) !== message.activeSessions) {
+        throw new globalThis.Error("value provided for field message.activeSessions of type uint64 too large");
+      }
+      writer.uint32(104).uint64(message.activeSessions);
+    }
+    if (message.period !== undefined) {
+      PeriodStats.encode(message.period, writer.uint32(114).fork()).join();
+    }
+    for (const v of message.days) {
+      PeriodStats.encode(v!, writer.uint32(122).fork()).join();
     }
     return writer;
   },
@@ -561,6 +700,30 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
             message.incident = IncidentMode.decode(reader, reader.uint32());
             continue;
           }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.activeSessions = reader.uint64() as bigint;
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.period = PeriodStats.decode(reader, reader.uint32());
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.days.push(PeriodStats.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -600,6 +763,497 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
     message.incident = (object.incident !== undefined && object.incident !== null)
       ? IncidentMode.fromPartial(object.incident)
       : undefined;
+    message.activeSessions = (object.activeSessions !== undefined && object.activeSessions !== null)
+      ? BigInt(object.activeSessions)
+      : 0n;
+    message.period = (object.period !== undefined && object.period !== null)
+      ? PeriodStats.fromPartial(object.period)
+      : undefined;
+    message.days = object.days?.map((e) => PeriodStats.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBasePeriodStats(): PeriodStats {
+  return {
+    from: undefined,
+    created: 0n,
+    rejected: 0n,
+    ended: 0n,
+    revoked: [],
+    expiredIdle: 0n,
+    expiredAbsolute: 0n,
+    peakSessions: 0n,
+    uniqueSubjects: 0n,
+    averageDuration: undefined,
+    durations: [],
+    partial: false,
+  };
+}
+
+export const PeriodStats: MessageFns<PeriodStats> = {
+  encode(message: PeriodStats, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.from !== undefined) {
+      Timestamp.encode(message.from, writer.uint32(10).fork()).join();
+    }
+    if (message.created !== 0n) {
+      if (BigInt.asUintN(64, message.created) !== message.created) {
+        throw new globalThis.Error("value provided for field message.created of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.created);
+    }
+    if (message.rejected !== 0n) {
+      if (BigInt.asUintN(64, message.rejected) !== message.rejected) {
+        throw new globalThis.Error("value provided for field message.rejected of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.rejected);
+    }
+    if (message.ended !== 0n) {
+      if (BigInt.asUintN(64, message.ended) !== message.ended) {
+        throw new globalThis.Error("value provided for field message.ended of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.ended);
+    }
+    for (const v of message.revoked) {
+      PeriodStats_Revoked.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.expiredIdle !== 0n) {
+      if (BigInt.asUintN(64, message.expiredIdle) !== message.expiredIdle) {
+        throw new globalThis.Error("value provided for field message.expiredIdle of type uint64 too large");
+      }
+      writer.uint32(48).uint64(message.expiredIdle);
+    }
+    if (message.expiredAbsolute !== 0n) {
+      if (BigInt.asUintN(64, message.expiredAbsolute) !== message.expiredAbsolute) {
+        throw new globalThis.Error("value provided for field message.expiredAbsolute of type uint64 too large");
+      }
+      writer.uint32(56).uint64(message.expiredAbsolute);
+    }
+    if (message.peakSessions !== 0n) {
+      if (BigInt.asUintN(64, message.peakSessions) !== message.peakSessions) {
+        throw new globalThis.Error("value provided for field message.peakSessions of type uint64 too large");
+      }
+      writer.uint32(64).uint64(message.peakSessions);
+    }
+    if (message.uniqueSubjects !== 0n) {
+      if (BigInt.asUintN(64, message.uniqueSubjects) !== message.uniqueSubjects) {
+        throw new globalThis.Error("value provided for field message.uniqueSubjects of type uint64 too large");
+      }
+      writer.uint32(72).uint64(message.uniqueSubjects);
+    }
+    if (message.averageDuration !== undefined) {
+      Duration.encode(message.averageDuration, writer.uint32(82).fork()).join();
+    }
+    for (const v of message.durations) {
+      PeriodStats_Bucket.encode(v!, writer.uint32(90).fork()).join();
+    }
+    if (message.partial !== false) {
+      writer.uint32(96).bool(message.partial);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PeriodStats {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePeriodStats();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.from = Timestamp.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.created = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.rejected = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.ended = reader.uint64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.revoked.push(PeriodStats_Revoked.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.expiredIdle = reader.uint64() as bigint;
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.expiredAbsolute = reader.uint64() as bigint;
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.peakSessions = reader.uint64() as bigint;
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.uniqueSubjects = reader.uint64() as bigint;
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.averageDuration = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.durations.push(PeriodStats_Bucket.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.partial = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<PeriodStats>, I>>(base?: I): PeriodStats {
+    return PeriodStats.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<PeriodStats>, I>>(object: I): PeriodStats {
+    const message = createBasePeriodStats();
+    message.from = (object.from !== undefined && object.from !== null) ? Timestamp.fromPartial(object.from) : undefined;
+    message.created = (object.created !== undefined && object.created !== null) ? BigInt(object.created) : 0n;
+    message.rejected = (object.rejected !== undefined && object.rejected !== null) ? BigInt(object.rejected) : 0n;
+    message.ended = (object.ended !== undefined && object.ended !== null) ? BigInt(object.ended) : 0n;
+    message.revoked = object.revoked?.map((e) => PeriodStats_Revoked.fromPartial(e)) || [];
+    message.expiredIdle = (object.expiredIdle !== undefined && object.expiredIdle !== null)
+      ? BigInt(object.expiredIdle)
+      : 0n;
+    message.expiredAbsolute = (object.expiredAbsolute !== undefined && object.expiredAbsolute !== null)
+      ? BigInt(object.expiredAbsolute)
+      : 0n;
+    message.peakSessions = (object.peakSessions !== undefined && object.peakSessions !== null)
+      ? BigInt(object.peakSessions)
+      : 0n;
+    message.uniqueSubjects = (object.uniqueSubjects !== undefined && object.uniqueSubjects !== null)
+      ? BigInt(object.uniqueSubjects)
+      : 0n;
+    message.averageDuration = (object.averageDuration !== undefined && object.averageDuration !== null)
+      ? Duration.fromPartial(object.averageDuration)
+      : undefined;
+    message.durations = object.durations?.map((e) => PeriodStats_Bucket.fromPartial(e)) || [];
+    message.partial = object.partial ?? false;
+    return message;
+  },
+};
+
+function createBasePeriodStats_Revoked(): PeriodStats_Revoked {
+  return { reason: 0, count: 0n };
+}
+
+export const PeriodStats_Revoked: MessageFns<PeriodStats_Revoked> = {
+  encode(message: PeriodStats_Revoked, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.reason !== 0) {
+      writer.uint32(8).int32(message.reason);
+    }
+    if (message.count !== 0n) {
+      if (BigInt.asUintN(64, message.count) !== message.count) {
+        throw new globalThis.Error("value provided for field message.count of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.count);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PeriodStats_Revoked {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePeriodStats_Revoked();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.reason = reader.int32() as any;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.count = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<PeriodStats_Revoked>, I>>(base?: I): PeriodStats_Revoked {
+    return PeriodStats_Revoked.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<PeriodStats_Revoked>, I>>(object: I): PeriodStats_Revoked {
+    const message = createBasePeriodStats_Revoked();
+    message.reason = object.reason ?? 0;
+    message.count = (object.count !== undefined && object.count !== null) ? BigInt(object.count) : 0n;
+    return message;
+  },
+};
+
+function createBasePeriodStats_Bucket(): PeriodStats_Bucket {
+  return { upTo: undefined, count: 0n };
+}
+
+export const PeriodStats_Bucket: MessageFns<PeriodStats_Bucket> = {
+  encode(message: PeriodStats_Bucket, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.upTo !== undefined) {
+      Duration.encode(message.upTo, writer.uint32(10).fork()).join();
+    }
+    if (message.count !== 0n) {
+      if (BigInt.asUintN(64, message.count) !== message.count) {
+        throw new globalThis.Error("value provided for field message.count of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.count);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PeriodStats_Bucket {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePeriodStats_Bucket();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.upTo = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.count = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<PeriodStats_Bucket>, I>>(base?: I): PeriodStats_Bucket {
+    return PeriodStats_Bucket.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<PeriodStats_Bucket>, I>>(object: I): PeriodStats_Bucket {
+    const message = createBasePeriodStats_Bucket();
+    message.upTo = (object.upTo !== undefined && object.upTo !== null) ? Duration.fromPartial(object.upTo) : undefined;
+    message.count = (object.count !== undefined && object.count !== null) ? BigInt(object.count) : 0n;
+    return message;
+  },
+};
+
+function createBaseReapSessionsRequest(): ReapSessionsRequest {
+  return {};
+}
+
+export const ReapSessionsRequest: MessageFns<ReapSessionsRequest> = {
+  encode(_: ReapSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReapSessionsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReapSessionsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ReapSessionsRequest>, I>>(base?: I): ReapSessionsRequest {
+    return ReapSessionsRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ReapSessionsRequest>, I>>(_: I): ReapSessionsRequest {
+    const message = createBaseReapSessionsRequest();
+    return message;
+  },
+};
+
+function createBaseReapSessionsResponse(): ReapSessionsResponse {
+  return { removed: 0n, more: false };
+}
+
+export const ReapSessionsResponse: MessageFns<ReapSessionsResponse> = {
+  encode(message: ReapSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.removed !== 0n) {
+      if (BigInt.asUintN(64, message.removed) !== message.removed) {
+        throw new globalThis.Error("value provided for field message.removed of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.removed);
+    }
+    if (message.more !== false) {
+      writer.uint32(16).bool(message.more);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReapSessionsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReapSessionsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.removed = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.more = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ReapSessionsResponse>, I>>(base?: I): ReapSessionsResponse {
+    return ReapSessionsResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ReapSessionsResponse>, I>>(object: I): ReapSessionsResponse {
+    const message = createBaseReapSessionsResponse();
+    message.removed = (object.removed !== undefined && object.removed !== null) ? BigInt(object.removed) : 0n;
+    message.more = object.more ?? false;
     return message;
   },
 };
@@ -981,6 +1635,7 @@ function createBaseAuditEvent(): AuditEvent {
     reasonAdmin: "",
     revision: undefined,
     statusCode: 0,
+    origin: "",
   };
 }
 
@@ -1021,6 +1676,9 @@ export const AuditEvent: MessageFns<AuditEvent> = {
     }
     if (message.statusCode !== 0) {
       writer.uint32(96).uint32(message.statusCode);
+    }
+    if (message.origin !== "") {
+      writer.uint32(106).string(message.origin);
     }
     return writer;
   },
@@ -1134,6 +1792,14 @@ export const AuditEvent: MessageFns<AuditEvent> = {
             message.statusCode = reader.uint32();
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.origin = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1165,6 +1831,7 @@ export const AuditEvent: MessageFns<AuditEvent> = {
       ? Revision.fromPartial(object.revision)
       : undefined;
     message.statusCode = object.statusCode ?? 0;
+    message.origin = object.origin ?? "";
     return message;
   },
 };
@@ -2350,7 +3017,10 @@ export const SetIncidentModeResponse: MessageFns<SetIncidentModeResponse> = {
 /** For the people who operate an authority. */
 export type AdminServiceService = typeof AdminServiceService;
 export const AdminServiceService = {
-  /** Tells what this replica has done and holds. */
+  /**
+   * Tells what this replica has done and holds, and what became of sessions in the
+   * last days.
+   */
   getStats: {
     path: "/coatcheck.v1.AdminService/GetStats" as const,
     requestStream: false as const,
@@ -2430,10 +3100,24 @@ export const AdminServiceService = {
       Buffer.from(SetIncidentModeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SetIncidentModeResponse => SetIncidentModeResponse.decode(value),
   },
+  /** Makes one round of the reaper now, as each replica does every second. */
+  reapSessions: {
+    path: "/coatcheck.v1.AdminService/ReapSessions" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReapSessionsRequest): Buffer => Buffer.from(ReapSessionsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReapSessionsRequest => ReapSessionsRequest.decode(value),
+    responseSerialize: (value: ReapSessionsResponse): Buffer =>
+      Buffer.from(ReapSessionsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ReapSessionsResponse => ReapSessionsResponse.decode(value),
+  },
 } as const;
 
 export interface AdminServiceServer extends UntypedServiceImplementation {
-  /** Tells what this replica has done and holds. */
+  /**
+   * Tells what this replica has done and holds, and what became of sessions in the
+   * last days.
+   */
   getStats: handleUnaryCall<GetStatsRequest, GetStatsResponse>;
   /** Reads the audit trail. */
   listAuditEvents: handleUnaryCall<ListAuditEventsRequest, ListAuditEventsResponse>;
@@ -2447,10 +3131,15 @@ export interface AdminServiceServer extends UntypedServiceImplementation {
   revokeAllSessions: handleUnaryCall<RevokeAllSessionsRequest, RevokeAllSessionsResponse>;
   /** Tightens the deployment for a time. */
   setIncidentMode: handleUnaryCall<SetIncidentModeRequest, SetIncidentModeResponse>;
+  /** Makes one round of the reaper now, as each replica does every second. */
+  reapSessions: handleUnaryCall<ReapSessionsRequest, ReapSessionsResponse>;
 }
 
 export interface AdminServiceClient extends Client {
-  /** Tells what this replica has done and holds. */
+  /**
+   * Tells what this replica has done and holds, and what became of sessions in the
+   * last days.
+   */
   getStats(
     request: GetStatsRequest,
     callback: (error: ServiceError | null, response: GetStatsResponse) => void,
@@ -2561,6 +3250,22 @@ export interface AdminServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SetIncidentModeResponse) => void,
+  ): ClientUnaryCall;
+  /** Makes one round of the reaper now, as each replica does every second. */
+  reapSessions(
+    request: ReapSessionsRequest,
+    callback: (error: ServiceError | null, response: ReapSessionsResponse) => void,
+  ): ClientUnaryCall;
+  reapSessions(
+    request: ReapSessionsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReapSessionsResponse) => void,
+  ): ClientUnaryCall;
+  reapSessions(
+    request: ReapSessionsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReapSessionsResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -429,7 +429,24 @@ export interface GetSessionRequest {
 /** The session. */
 export interface GetSessionResponse {
   /** The session, with `ended` where it has ended. */
-  session: Session | undefined;
+  session:
+    | Session
+    | undefined;
+  /** The extent of its use. ListAuditEvents has its timeline. */
+  usage: SessionUsage | undefined;
+}
+
+/** The extent to which a session was used. */
+export interface SessionUsage {
+  /** The time from its creation to now, or to its end. */
+  age:
+    | Duration
+    | undefined;
+  /**
+   * The uses that were written. A use is written at most once in the touch interval
+   * of the policy, so there were at least as many.
+   */
+  recordedUses: bigint;
 }
 
 /** The subject whose sessions to list. */
@@ -2707,13 +2724,16 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
 };
 
 function createBaseGetSessionResponse(): GetSessionResponse {
-  return { session: undefined };
+  return { session: undefined, usage: undefined };
 }
 
 export const GetSessionResponse: MessageFns<GetSessionResponse> = {
   encode(message: GetSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.session !== undefined) {
       Session.encode(message.session, writer.uint32(10).fork()).join();
+    }
+    if (message.usage !== undefined) {
+      SessionUsage.encode(message.usage, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -2739,6 +2759,14 @@ export const GetSessionResponse: MessageFns<GetSessionResponse> = {
             message.session = Session.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.usage = SessionUsage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2759,6 +2787,81 @@ export const GetSessionResponse: MessageFns<GetSessionResponse> = {
     message.session = (object.session !== undefined && object.session !== null)
       ? Session.fromPartial(object.session)
       : undefined;
+    message.usage = (object.usage !== undefined && object.usage !== null)
+      ? SessionUsage.fromPartial(object.usage)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSessionUsage(): SessionUsage {
+  return { age: undefined, recordedUses: 0n };
+}
+
+export const SessionUsage: MessageFns<SessionUsage> = {
+  encode(message: SessionUsage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.age !== undefined) {
+      Duration.encode(message.age, writer.uint32(10).fork()).join();
+    }
+    if (message.recordedUses !== 0n) {
+      if (BigInt.asUintN(64, message.recordedUses) !== message.recordedUses) {
+        throw new globalThis.Error("value provided for field message.recordedUses of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.recordedUses);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SessionUsage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSessionUsage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.age = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.recordedUses = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SessionUsage>, I>>(base?: I): SessionUsage {
+    return SessionUsage.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SessionUsage>, I>>(object: I): SessionUsage {
+    const message = createBaseSessionUsage();
+    message.age = (object.age !== undefined && object.age !== null) ? Duration.fromPartial(object.age) : undefined;
+    message.recordedUses = (object.recordedUses !== undefined && object.recordedUses !== null)
+      ? BigInt(object.recordedUses)
+      : 0n;
     return message;
   },
 };

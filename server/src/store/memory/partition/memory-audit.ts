@@ -33,12 +33,12 @@ interface Held {
   readonly entry: AuditEntry;
 }
 
-/** The audit trail of one partition: two bounded lists, oldest first. */
+/** The audit trail of one partition: a bounded list for each stream, oldest first. */
 export class MemoryAudit {
-  readonly #streams: Readonly<Record<AuditStream, Held[]>> = { audit: [], denied: [] };
-  readonly #shares = { audit: new AuditShares(), denied: new AuditShares() };
-  readonly #exports = { audit: new AuditExport(), denied: new AuditExport() };
-  readonly #displaced = { audit: 0, denied: 0 };
+  readonly #streams = forEachStream((): Held[] => []);
+  readonly #shares = forEachStream(() => new AuditShares());
+  readonly #exports = forEachStream(() => new AuditExport());
+  readonly #displaced = forEachStream(() => 0);
   readonly #limits: AuditLimits;
 
   constructor(limits: AuditLimits) {
@@ -47,6 +47,7 @@ export class MemoryAudit {
 
   /** Appends an entry. Its place is never before that of the one before. */
   append(stream: AuditStream, entry: NewAuditEntry, nowMs: number): void {
+    if (this.#limits.length === 0) return;
     const entries = this.#streams[stream];
     const newest = entries.at(-1)?.entry.place;
     const place = Math.max(
@@ -125,6 +126,10 @@ export class MemoryAudit {
       this.#exports[stream].forget(entry);
     }
   }
+}
+
+function forEachStream<Value>(make: () => Value): Record<AuditStream, Value> {
+  return { audit: make(), denied: make(), expired: make() };
 }
 
 const EMPTY: Omit<AuditEntry, "place"> = {

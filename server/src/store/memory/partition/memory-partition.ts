@@ -8,14 +8,17 @@ import type { AuditOrigin } from "../../commands/audit-origin.js";
 import type { SessionRecord } from "../../commands/session-record.js";
 import { CutoffTable } from "./cutoff-table.js";
 import type { HeldIncident } from "./held-incident.js";
+import { MemoryArchive } from "./memory-archive.js";
 import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "./memory-audit.js";
 import { MemoryLog, type NewEvent } from "./memory-log.js";
 import {
   type MemoryRecord,
+  type RecordedEnd,
   retainedUntilMs,
   toSessionRecord,
   type Verdict,
 } from "./memory-record.js";
+import { MemoryStatistics } from "./memory-statistics.js";
 import { ReapQueue } from "./reap-queue.js";
 import { RequestBook } from "./request-book.js";
 import { SubjectIndex } from "./subject-index.js";
@@ -66,6 +69,8 @@ export class MemoryPartition {
   readonly records = new Map<string, MemoryRecord>();
   readonly queue = new ReapQueue();
   readonly counts = new TenantCounts();
+  readonly statistics = new MemoryStatistics(this.counts);
+  readonly archive = new MemoryArchive();
   readonly leaseMaxMs: number;
   /** The longest life of any session created here, absolute timeout and recovery window, in ms. */
   lifeMaxMs = 0;
@@ -77,7 +82,6 @@ export class MemoryPartition {
   readonly #clock: Clock;
   readonly #onAppend: (partition: number) => void;
   readonly #floor = new TimeFloor();
-  #expired = 0;
   #created = 0;
 
   constructor(options: PartitionOptions) {
@@ -180,6 +184,7 @@ export class MemoryPartition {
   add(record: MemoryRecord): void {
     this.records.set(record.sessionId, record);
     this.counts.add(record.tenantKey);
+    this.statistics.countCreation(record, this.now());
     if (record.subjectKey !== undefined) {
       const index = this.#indexes.get(record.subjectKey) ?? new SubjectIndex();
       index.add(record);
@@ -222,37 +227,19 @@ export class MemoryPartition {
    * Writes an end that has its event already, or an expiry, which has none, and
    * takes the id out of the index.
    */
-  settle(record: MemoryRecord, ended: NonNullable<MemoryRecord["ended"]>): void {
-    if (record.ended === undefined) {
-      this.#uncount(record);
-      if (ended.revision === undefined) this.#expired += 1;
-    }
+  settle(record: MemoryRecord, ended: RecordedEnd): void {
+    if (record.ended === undefined) this.#conclude(record, ended);
     record.ended = ended;
     this.unindex(record);
     this.schedule(record, retainedUntilMs(record, ended));
   }
 
-  /** Deletes a record. */
+  /** Deletes a record whose end is written. */
   delete(record: MemoryRecord): void {
-    // Asked first: with the last id of a subject its cutoff goes.
-    const isExpired = record.ended === undefined && this.cutoffs.find(record, record) === undefined;
-    if (isExpired) this.#expired += 1;
     this.records.delete(record.sessionId);
     this.queue.delete(record.sessionId);
     this.unindex(record);
-    if (record.ended === undefined) {
-      this.#uncount(record);
-    }
-  }
-
-  /** Sessions whose end is not written. */
-  get liveSessions(): number {
-    return this.counts.total;
-  }
-
-  /** Sessions whose expiry was written since the store was made. */
-  get expiredSessions(): number {
-    return this.#expired;
+    this.statistics.reaped += 1;
   }
 
   /** The number of the next session that is created. */
@@ -287,8 +274,16 @@ export class MemoryPartition {
     return subjectKey === undefined ? undefined : this.#indexes.get(subjectKey);
   }
 
-  #uncount(record: MemoryRecord): void {
+  /** Tells of the first end that a session gets. One that has expired may be revoked later. */
+  #conclude(record: MemoryRecord, ended: RecordedEnd): void {
+    const nowMs = this.now();
     this.counts.remove(record.tenantKey, this.cutoffs.isUnderTenant(record, record));
+    this.statistics.countEnd(record, ended, nowMs);
+    this.archive.add(toSessionRecord(record, { ...ended, kind: "dead" }, nowMs));
+    if (ended.revision !== undefined) return;
+    const reasonAdmin = ended.outcome === "expired-idle" ? "EXPIRED_IDLE" : "EXPIRED_ABSOLUTE";
+    const entry = { eventId: `${record.sessionId}.expiry`, ...whose(record), reasonAdmin };
+    this.audit.append("expired", { method: "expiry", caller: "", ...entry }, nowMs);
   }
 
   /** Sets the instant at which the reaper looks at a session next. */

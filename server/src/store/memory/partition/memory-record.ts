@@ -32,6 +32,7 @@ export interface MemoryRecord {
   lastSeenAtMs: number;
   updatedAtMs: number;
   version: number;
+  recordedUses: number;
   /** The head when it was created, or the revision of the event that spared it last. */
   issued: Revision;
   readonly issuedFirst: Revision;
@@ -103,6 +104,7 @@ export function toSessionRecord(
     absoluteDeadlineMs: record.absoluteDeadlineMs,
     updatedAtMs: record.updatedAtMs,
     version: record.version,
+    recordedUses: record.recordedUses,
     issued: record.issued,
     end: verdict.kind === "live" ? undefined : verdict.end,
     nowMs,
@@ -141,5 +143,6 @@ function stateOf(verdict: Verdict): SessionRecord["state"] {
 export function recordUse(record: MemoryRecord, usedAtMs: number): void {
   if (isTouchDue(record, usedAtMs)) {
     record.lastSeenAtMs = usedAtMs;
+    record.recordedUses += 1;
   }
 }

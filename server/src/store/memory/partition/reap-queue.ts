@@ -22,6 +22,11 @@ export class ReapQueue {
     return this.#heap.length;
   }
 
+  /** The first appointment; Infinity where there is none. */
+  get firstAtMs(): number {
+    return this.#heap[0]?.atMs ?? Infinity;
+  }
+
   /** Sets the appointment of an id, in place of any it had. */
   set(sessionId: string, atMs: number): void {
     this.delete(sessionId);

@@ -6,10 +6,16 @@
 export class TenantCounts {
   readonly #counted = new Map<string, number>();
   readonly #discounted = new Map<string, number>();
+  #total = 0;
 
   /** All that count, those of every tenant together. */
   get total(): number {
-    return [...this.#counted.values()].reduce((sum, count) => sum + count, 0);
+    return this.#total;
+  }
+
+  /** Counts a tenant's sessions with those that were taken off. */
+  countedOf(tenantKey: string): number {
+    return this.#counted.get(tenantKey) ?? 0;
   }
 
   /** Counts a tenant's sessions without those that were taken off. */
@@ -20,11 +26,13 @@ export class TenantCounts {
   /** Adds a session. */
   add(tenantKey: string): void {
     change(this.#counted, tenantKey, 1);
+    this.#total += 1;
   }
 
   /** Removes a session, which may be one that was taken off before. */
   remove(tenantKey: string, isDiscounted: boolean): void {
     change(this.#counted, tenantKey, -1);
+    this.#total -= 1;
     if (isDiscounted) change(this.#discounted, tenantKey, -1);
   }
 

@@ -29,7 +29,7 @@ export async function inspectAuditTrail(
   const broken: string[] = [];
   let entries = 0;
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
-    for (const stream of ["audit", "denied"]) {
+    for (const stream of ["audit", "denied", "expired"]) {
       const head = keys.head(partition);
       const key = head.replace(/head$/, `a:${stream}`);
       const newest = await client.hget(head, `newest:${stream}`);

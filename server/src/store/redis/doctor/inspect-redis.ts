@@ -4,6 +4,7 @@ import { createKeySpace } from "../link/keys.js";
 import { inspectAuditTrail } from "./audit-trail.js";
 import type { Finding } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
+import { inspectTimesToLive } from "./memory.js";
 import { inspectSchema } from "./schema.js";
 import { inspectTimeAhead } from "./time-ahead.js";
 
@@ -50,6 +51,7 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
       ...findings,
       await inspectSchema(client, keys),
       await inspectTimeAhead(client, keys),
+      await inspectTimesToLive(client, namespace),
       await inspectAuditTrail(client, { keys, clock }),
     ];
   } catch (error) {

@@ -1,8 +1,16 @@
+import { replyCode } from "../link/redis-error.js";
+import { primariesOf, type ScriptClient } from "../link/scripts.js";
 import { type Finding, ok, refuse, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
 /** The least value of hash-max-listpack-value with which a session is packed tightly. */
 const LISTPACK_VALUE_MIN = 1024;
+
+/** The pages of 1,000 keys of each node in which the doctor looks for keys that never expire. */
+const TTL_PAGES_MAX = 100;
+
+/** The keys that have a time to live: sessions, requests, statistics and the archive. */
+const EXPIRING = /^\{\w+\}:(?:[srp]:|e\b)/;
 
 /** Judges the policy at full memory: an evicted revocation is forgotten. */
 export function judgeEviction({ info }: NodeState): Finding {
@@ -38,4 +46,40 @@ export function judgeListpack({ config }: NodeState): Finding {
         "listpack",
         `hash-max-listpack-value ${text}: a session takes three times the memory; set ${LISTPACK_VALUE_MIN}`,
       );
+}
+
+/** Looks for keys that have lost their time to live, as a copy by hand leaves them. */
+export async function inspectTimesToLive(
+  client: ScriptClient,
+  namespace: string,
+): Promise<Finding> {
+  const lasting: string[] = [];
+  let looked = 0;
+  let isAll = true;
+  try {
+    for (const node of primariesOf(client)) {
+      let cursor = "0";
+      let pages = 0;
+      do {
+        const [next, found] = await node.scan(cursor, "COUNT", 1_000);
+        const keys = found.filter(
+          (key) => key.startsWith(namespace) && EXPIRING.test(key.slice(namespace.length)),
+        );
+        const times = await Promise.all(keys.map(async (key) => await client.pttl(key)));
+        lasting.push(...keys.filter((_, index) => times[index] === -1));
+        looked += keys.length;
+        cursor = next;
+        pages += 1;
+      } while (cursor !== "0" && pages < TTL_PAGES_MAX);
+      isAll &&= cursor === "0";
+    }
+  } catch (error) {
+    if (replyCode(error) !== "NOPERM") throw error;
+    return warn("ttl", "keys cannot be looked at (SCAN or PTTL is denied)");
+  }
+  const keys = `${isAll ? "" : "the first "}${looked} keys that have to expire`;
+  const [first] = lasting;
+  return first === undefined
+    ? ok("ttl", `${keys} do`)
+    : warn("ttl", `${lasting.length} of ${keys} never do, such as ${first}`);
 }

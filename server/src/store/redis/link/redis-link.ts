@@ -162,6 +162,7 @@ export class RedisLink {
           audit: {
             method: origin.method,
             caller: origin.caller,
+            origin: origin.origin,
             admin: reasonAdmin,
             max: this.auditLength,
           },

@@ -107,6 +107,7 @@ export function readRecord(sessionId: string, reader: PackedReader): SessionReco
     sequence: reader.number(),
   };
   const nowMs = reader.number();
+  const recordedUses = reader.number();
   const end = state === "active" ? undefined : readEnd(reader);
   return {
     sessionId,
@@ -118,6 +119,7 @@ export function readRecord(sessionId: string, reader: PackedReader): SessionReco
     absoluteDeadlineMs,
     updatedAtMs,
     version,
+    recordedUses,
     issued,
     end,
     nowMs,

@@ -102,3 +102,8 @@ export function readFields(list: ReplyList): ReadonlyMap<string, string> {
   }
   return fields;
 }
+
+/** Reads a list in which names and whole numbers take turns. */
+export function readCounts(list: ReplyList): ReadonlyMap<string, number> {
+  return new Map([...readFields(list)].map(([name, count]) => [name, toNumber(count)]));
+}

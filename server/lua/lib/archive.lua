@@ -1,0 +1,35 @@
+-- The archive: ended sessions wait here until a replica has written them out, see export_archive.lua.
+--
+--   e     hash        there while somebody exports: `max` sessions may wait, `until` when it is kept,
+--                     `missed` sessions that nobody has told of yet, `claim`
+--   e:q   sorted set  the ids that wait, by the instant at which they came
+--   e:r   hash        their packed records
+
+local archive_key = prefix .. 'e'
+
+-- The time for which Redis leaves a record to a reaper that is away, where there is an archive.
+local ARCHIVE_GRACE_MS = 86400000
+
+local function has_archive()
+  return redis.call('EXISTS', archive_key) == 1
+end
+
+local function keep_waiting(until_ms)
+  redis.call('PEXPIREAT', archive_key .. ':q', until_ms)
+  redis.call('PEXPIREAT', archive_key .. ':r', until_ms)
+end
+
+-- Hands a session with its end to the archive, if there is one; `s` is nil where its record is gone.
+local function archive(s, e)
+  local v = redis.call('HMGET', archive_key, 'max', 'until')
+  if not v[1] then
+    return
+  end
+  if not s or redis.call('ZCARD', archive_key .. ':q') >= tonumber(v[1]) then
+    redis.call('HINCRBY', archive_key, 'missed', 1)
+    return
+  end
+  redis.call('HSET', archive_key .. ':r', s.id, pack_record(s, e))
+  redis.call('ZADD', archive_key .. ':q', text(now), s.id)
+  keep_waiting(v[2])
+end

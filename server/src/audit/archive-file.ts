@@ -1,0 +1,32 @@
+import { PARTITION_COUNT } from "../session/partition.js";
+import type { ArchiveStep } from "../store/archive.js";
+import type { Store } from "../store/store.js";
+import { formatEnded } from "./archive-line.js";
+import { type Claim, FileSink, type LineBatch, type SinkFile } from "./file-sink.js";
+
+/** The sessions of one batch of the archive: about a megabyte where all are as large as they may be. */
+const ARCHIVE_BATCH_MAX = 100;
+
+/** Makes the sink of ended sessions, of which `waitingMax` may wait in each partition. */
+export function createArchiveFile(
+  store: Pick<Store, "exportArchive">,
+  { waitingMax, ...file }: SinkFile & Pick<ArchiveStep, "waitingMax">,
+): FileSink {
+  async function* read(step: Omit<ArchiveStep, "written">): AsyncGenerator<LineBatch, void> {
+    let batch = await store.exportArchive({ ...step, written: undefined });
+    while (batch !== undefined) {
+      yield { lines: batch.records.map(formatEnded), missed: batch.missed };
+      batch = await store.exportArchive({ ...step, written: batch });
+    }
+  }
+  const feeds = Array.from({ length: PARTITION_COUNT }, (_, partition) => ({
+    partition,
+    stream: "archive",
+    read: (claim: Claim) => read({ ...claim, partition, waitingMax, limit: ARCHIVE_BATCH_MAX }),
+  }));
+  return new FileSink({
+    ...file,
+    feeds,
+    words: { whole: "the archive", entries: "ended sessions" },
+  });
+}

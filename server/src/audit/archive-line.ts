@@ -1,0 +1,54 @@
+import { Session } from "@coatcheck/proto";
+
+import type { SessionRecord } from "../store/commands/session-record.js";
+import { nameOf } from "./audit-line.js";
+
+/** Writes an ended session as one line of JSON, without the fields that are empty. */
+export function formatEnded(record: SessionRecord): string {
+  const { end } = record;
+  const expiry = end?.atMs === record.absoluteDeadlineMs ? "expired-absolute" : "expired-idle";
+  const fields = {
+    session_id: record.sessionId,
+    state: record.state,
+    reason: nameOf(record.state === "expired" ? expiry : (end?.reason ?? "unspecified")),
+    initiating_entity: end?.initiatingEntity === "unspecified" ? "" : end?.initiatingEntity,
+    reason_user: end?.reasonUser,
+    created_at: new Date(record.createdAtMs),
+    last_seen_at: new Date(record.lastSeenAtMs),
+    ended_at: end && new Date(end.atMs),
+    recorded_uses: record.recordedUses,
+    version: record.version,
+    ...factsOf(record),
+  };
+  return JSON.stringify(
+    Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== "")),
+  );
+}
+
+function factsOf({ facts }: SessionRecord): Readonly<Record<string, unknown>> {
+  let session: Session;
+  try {
+    session = Session.decode(facts);
+  } catch {
+    // One damaged record must not keep those behind it from being written.
+    return { unreadable: facts.toString("base64") };
+  }
+  const { device, authenticatedAt } = session;
+  return {
+    tenant_id: session.tenantId,
+    subject: session.subject,
+    actor: session.actor,
+    policy: session.policy,
+    client_id: session.clientId,
+    origin: session.origin,
+    device_id: device?.id,
+    device_name: device?.name,
+    ip_address: device?.ipAddress,
+    user_agent: device?.userAgent,
+    authenticated_at: authenticatedAt && new Date(1_000 * Number(authenticatedAt.seconds)),
+    aal: session.aal,
+    amr: session.amr,
+    replaces_session_id: session.replacesSessionId,
+    attributes: Object.fromEntries(session.attributes),
+  };
+}

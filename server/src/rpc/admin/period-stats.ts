@@ -1,0 +1,110 @@
+import {
+  type GetStatsRequest,
+  type GetStatsResponse,
+  type PeriodStats,
+  RevocationReason,
+} from "@coatcheck/proto";
+
+import { PARTITION_COUNT } from "../../session/partition.js";
+import {
+  addCounts,
+  AGE_BOUNDS_SECONDS,
+  type Counts,
+  DAY_MS,
+  HOUR_MS,
+  LASTED_BUCKETS,
+  type PartitionStatistics,
+} from "../../store/statistics.js";
+import type { Store } from "../../store/store.js";
+import type { CallContext } from "../calls/call-context.js";
+import { millisToDuration, millisToTimestamp } from "../wire/convert.js";
+
+/*
+ * Adds up the statistics of the partitions for GetStats. A subject is in one partition, so their
+ * numbers add up too. Peaks do only where they were at the same time: they are added hour by hour.
+ */
+
+const HOURS = DAY_MS / HOUR_MS;
+
+/** Reads a period that ends today. Fails as a whole where a partition is away. */
+export async function readPeriod(
+  store: Pick<Store, "readStatistics" | "now">,
+  { tenantId, days }: GetStatsRequest,
+  context: Pick<CallContext, "check">,
+): Promise<Pick<GetStatsResponse, "activeSessions" | "period" | "days">> {
+  const firstDay = Math.floor(store.now() / DAY_MS) - days + 1;
+  const parts: PartitionStatistics[] = [];
+  for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+    context.check();
+    parts.push(await store.readStatistics({ partition, tenantId, firstDay, days }));
+  }
+  const hourly = parts.map(hourlyPeaks);
+  const peaks = Array.from({ length: days * HOURS }, (_, hour) =>
+    sum(hourly.map((of) => of[hour])),
+  );
+  function span(from: number, until: number, subjects: number): PeriodStats {
+    const read = parts.flatMap((part) => part.days.slice(from, until));
+    return {
+      ...toWireCounts(
+        read.map(({ counts }) => counts).reduce(addCounts, new Map<string, number>()),
+      ),
+      from: millisToTimestamp((firstDay + from) * DAY_MS),
+      peakSessions: BigInt(Math.max(0, ...peaks.slice(from * HOURS, until * HOURS))),
+      uniqueSubjects: BigInt(subjects),
+      partial: tenantId !== "" && read.some((day) => day.isCrowded && day.counts.size === 0),
+    };
+  }
+  return {
+    activeSessions: BigInt(sum(parts.map(({ active }) => active))),
+    period: span(0, days, sum(parts.map(({ subjects }) => subjects))),
+    days: Array.from({ length: days }, (_, day) =>
+      span(day, day + 1, sum(parts.map((part) => part.days[day]?.subjects))),
+    ),
+  };
+}
+
+/** Lists the peak of each hour. One without a change had as many sessions as the next began with. */
+function hourlyPeaks({ counted, days }: PartitionStatistics): readonly number[] {
+  const latestFirst: number[] = [];
+  let level = counted;
+  for (const { counts } of days.toReversed()) {
+    for (let hour = HOURS - 1; hour >= 0; hour -= 1) {
+      latestFirst.push(counts.get(`peak:${hour}`) ?? level);
+      level = counts.get(`from:${hour}`) ?? level;
+    }
+  }
+  return latestFirst.reverse();
+}
+
+function toWireCounts(
+  counts: Counts,
+): Omit<PeriodStats, "from" | "peakSessions" | "uniqueSubjects" | "partial"> {
+  function count(name: string): bigint {
+    return BigInt(counts.get(name) ?? 0);
+  }
+  const timed = sum(LASTED_BUCKETS.map((name) => counts.get(name)));
+  const averageMs = Math.round((1_000 * (counts.get("lasted") ?? 0)) / timed);
+  return {
+    created: count("created"),
+    rejected: count("rejected"),
+    ended: BigInt(sum([...counts].map(([name, some]) => (name.startsWith("ended:") ? some : 0)))),
+    revoked: Object.entries(RevocationReason)
+      .map(([name, reason]) => ({
+        reason,
+        count: count(`ended:${name.toLowerCase().replaceAll("_", "-")}`),
+      }))
+      .filter((revoked) => revoked.count > 0n),
+    expiredIdle: count("ended:expired-idle"),
+    expiredAbsolute: count("ended:expired-absolute"),
+    averageDuration: timed === 0 ? undefined : millisToDuration(averageMs),
+    durations: LASTED_BUCKETS.map((name, bucket) => {
+      const seconds = AGE_BOUNDS_SECONDS[bucket];
+      const upTo = seconds === undefined ? undefined : millisToDuration(1_000 * seconds);
+      return { upTo, count: count(name) };
+    }),
+  };
+}
+
+function sum(numbers: readonly (number | undefined)[]): number {
+  return numbers.reduce<number>((total, number) => total + (number ?? 0), 0);
+}

@@ -1,0 +1,29 @@
+import type { ReapSessionsRequest, ReapSessionsResponse } from "@coatcheck/proto";
+
+import { PARTITION_COUNT } from "../../session/partition.js";
+import { reapRound } from "../../store/reaping.js";
+import type { Store } from "../../store/store.js";
+import type { CallContext } from "../calls/call-context.js";
+import { REAP_RULES } from "../rules/admin-rules.js";
+import { enforceRules } from "../rules/field-rules.js";
+
+/** Makes one round of the reaper, one partition after the other. */
+export async function reapSessions(
+  store: Store,
+  request: ReapSessionsRequest,
+  context: Pick<CallContext, "check">,
+): Promise<ReapSessionsResponse> {
+  enforceRules(REAP_RULES, request);
+  const before = new Map((await store.measure()).map((size) => [size.partition, size]));
+  let more = false;
+  for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+    context.check();
+    more = (await reapRound(store.sessions, partition)) || more;
+  }
+  let removed = 0;
+  for (const size of await store.measure()) {
+    const { reapedSessions } = before.get(size.partition) ?? size;
+    removed += Math.max(0, size.reapedSessions - reapedSessions);
+  }
+  return { removed: BigInt(removed), more };
+}

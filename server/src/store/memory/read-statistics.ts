@@ -1,0 +1,19 @@
+import { keyDigest } from "../../session/partition.js";
+import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
+import type { MemoryPartition } from "./partition/memory-partition.js";
+
+/** Reads the counts of some days. */
+export function readStatistics(
+  { counts, statistics }: MemoryPartition,
+  query: StatisticsQuery,
+): PartitionStatistics {
+  if (query.tenantId === "") {
+    return { counted: counts.total, active: counts.total, ...statistics.read("", query) };
+  }
+  const key = keyDigest(query.tenantId);
+  return {
+    counted: counts.countedOf(key),
+    active: counts.liveOf(key),
+    ...statistics.read(key, query),
+  };
+}

@@ -1,0 +1,39 @@
+import type { Histogram } from "@opentelemetry/sdk-metrics";
+
+import { PARTITION_COUNT } from "../session/partition.js";
+import { addCounts, AGE_BOUNDS_SECONDS, LASTED_BUCKETS } from "../store/statistics.js";
+import type { PartitionSize } from "../store/store-measure.js";
+import type { Sample } from "./metrics-snapshot.js";
+
+/*
+ * Adds up the ages of sessions over the partitions. Where one is away there is no sum: a smaller
+ * one would look like a counter that began anew.
+ */
+
+/** Estimates the live sessions by their idleness, in cumulative buckets as Prometheus has them. */
+export function idleBuckets(sizes: readonly PartitionSize[]): Sample[] {
+  if (sizes.length < PARTITION_COUNT) return [];
+  return [...AGE_BOUNDS_SECONDS, Infinity].map((seconds): Sample => {
+    let sessions = 0;
+    for (const { idleSamplesMs, liveSessions } of sizes) {
+      const within = idleSamplesMs.filter((idleMs) => idleMs <= 1_000 * seconds).length;
+      if (within > 0) sessions += (liveSessions * within) / idleSamplesMs.length;
+    }
+    return [Math.round(sessions), seconds === Infinity ? "+Inf" : String(seconds)];
+  });
+}
+
+/** Makes the histogram of the durations of ended sessions, or none. */
+export function durationBuckets(sizes: readonly PartitionSize[]): Histogram[] {
+  if (sizes.length < PARTITION_COUNT) return [];
+  const all = sizes.map(({ lasted }) => lasted).reduce(addCounts, new Map<string, number>());
+  const counts = LASTED_BUCKETS.map((name) => all.get(name) ?? 0);
+  const count = counts.reduce((sum, some) => sum + some, 0);
+  return [
+    {
+      buckets: { boundaries: [...AGE_BOUNDS_SECONDS], counts },
+      count,
+      sum: all.get("lasted") ?? 0,
+    },
+  ];
+}

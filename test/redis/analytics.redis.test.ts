@@ -1,0 +1,82 @@
+// The part of the archive and the statistics that only Redis can break.
+
+import { systemClock } from "#server/base/clock.js";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
+import { DAY_MS } from "#server/store/statistics.js";
+import { afterEach, beforeEach, expect, it } from "vitest";
+
+import { PARTITION, World } from "../contract/world.js";
+import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
+import { type RedisServer, startRedisServer } from "../support/redis-server.js";
+
+const STEP = {
+  partition: PARTITION,
+  exporter: "one",
+  claimMs: 0,
+  limit: 10,
+  waitingMax: 10,
+  written: undefined,
+};
+
+let server: RedisServer;
+let harness: RedisHarness;
+let world: World;
+
+beforeEach(async () => {
+  server = await startRedisServer({ config: { maxmemory: "64mb" } });
+  harness = await createRedisHarness(server.url);
+  world = await World.open(() => Promise.resolve(harness));
+});
+
+afterEach(async () => {
+  await world.close();
+  await server.stop();
+});
+
+async function createKey(): Promise<string> {
+  return harness.keys.session(PARTITION, (await world.create()).sessionId);
+}
+
+it("measures the memory of Redis", async () => {
+  const [size] = await harness.store.measure();
+
+  expect(size?.memory?.limitBytes).toBe(64 * 1024 * 1024);
+  expect(size?.memory?.usedBytes).toBeGreaterThan(100_000);
+});
+
+it("leaves a record to the reaper for a day longer where there is an archive", async () => {
+  const without = await harness.redis.pexpiretime(await createKey());
+  await harness.store.exportArchive(STEP);
+
+  expect(await harness.redis.pexpiretime(await createKey())).toBe(without + DAY_MS);
+});
+
+it("tells the archive of a session whose record went before its end was written", async () => {
+  await harness.store.exportArchive(STEP);
+  await harness.redis.del(await createKey());
+
+  await world.reapAt(DAY_MS);
+
+  expect(await harness.store.exportArchive(STEP)).toEqual({ records: [], missed: 1 });
+});
+
+it("fails no login where the user in Redis may not count subjects", async () => {
+  await harness.redis.call("ACL", "SETUSER", "default", "-pfadd");
+
+  expect(await world.outcome(await world.create())).toBe("valid");
+});
+
+it("has the doctor find a key that lost its time to live, and no other", async () => {
+  const inspected = { url: server.url, namespace: harness.namespace, clock: systemClock };
+  await harness.store.exportArchive(STEP);
+  await world.revoke(await world.create());
+  const key = await createKey();
+
+  await harness.redis.persist(key);
+
+  expect(await inspectRedis(inspected)).toContainEqual({
+    check: "ttl",
+    level: "warn",
+    detail: `1 of 9 keys that have to expire never do, such as ${key}`,
+  });
+});
