@@ -168,7 +168,7 @@ local function clear_away()
 end
 
 local function tally_rejection()
-  tally(command.tenant, { rejected = 1 }, 0, '')
+  tally(command.tenant, { rejected = 1 }, 0)
 end
 
 -- Asks for another step, after one that evicted some.

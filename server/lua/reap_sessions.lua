@@ -110,7 +110,7 @@ for position, s in ipairs(load_sessions(ids)) do
     unqueue(members[position], tenants[position])
     unindex(ids[position], subjects[position])
     if tenants[position] then
-      tally(tenants[position], { ['ended:unknown'] = 1 }, -1, '')
+      tally(tenants[position], { ['ended:unknown'] = 1 }, -1)
       archive(nil)
     end
   end

@@ -63,7 +63,7 @@ describe("the keys of a deployment", () => {
     const prefix = `${harness.namespace}{${String(HASH_TAGS[PARTITION])}}:`;
     const kinds = names.map((name) => name.slice(prefix.length).split(":")[0]);
     expect(names.filter((name) => !name.startsWith(prefix))).toEqual([]);
-    expect(new Set(kinds)).toEqual(new Set(["head", "log", "s", "u", "x", "r", "c"]));
+    expect(new Set(kinds)).toEqual(new Set(["head", "log", "p", "s", "u", "x", "r", "c"]));
   });
 
   it("hold no number in floating-point notation, at a generation of 16 digits", async () => {
@@ -82,7 +82,8 @@ describe("the keys of a deployment", () => {
     const names = await keysOf(harness.redis, harness.namespace);
 
     const kinds = names.map((name) => name.slice(name.indexOf("}") + 2).split(":")[0]);
-    expect(kinds.sort()).toEqual(["c", "head", "s", "u", "x"]);
+    // The counts and the subjects of the day, of the tenant and of all, are shared.
+    expect(kinds.sort()).toEqual(["c", "head", "p", "p", "p", "p", "s", "u", "x"]);
     expect(names.filter((name) => name.includes(sessionId))).toHaveLength(1);
   });
 
@@ -97,8 +98,8 @@ describe("the keys of a deployment", () => {
     }
     expect(await trail()).toHaveLength(6);
 
-    await world.at(31 * 86_400_000);
-    await world.store.sessions.reap(PARTITION, 10);
+    // The first round tells of the expiries.
+    for (const days of [1, 32]) await world.reapAt(days * 86_400_000);
 
     expect(await trail()).toEqual([]);
   });

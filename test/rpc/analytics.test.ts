@@ -135,9 +135,9 @@ describe("an operator", () => {
     const peaks = [...text.matchAll(/^coatcheck_sessions_active_peak\S+ (\d+)/gm)];
     expect(peaks.reduce((sum, [, peak]) => sum + Number(peak), 0)).toBe(2);
     expect(valueOf(text, "coatcheck_session_duration_seconds_sum")).toBe(120);
-    expect(["60", "300"].map((le) => valueOf(text, "coatcheck_sessions_idle", { le }))).toEqual([
-      0, 1,
-    ]);
+    expect(
+      ["60", "300"].map((bound) => valueOf(text, "coatcheck_sessions_idle", { up_to: bound })),
+    ).toEqual([0, 1]);
   });
 
   it("is told by reap how many it removed, and by stats what became of them", async () => {

@@ -10,8 +10,12 @@ local archive_key = prefix .. 'e'
 -- The time for which Redis leaves a record to a reaper that is away, where there is an archive.
 local ARCHIVE_GRACE_MS = 86400000
 
+-- The fields `max` and `until`, read once.
+local archive_terms
+
 local function has_archive()
-  return redis.call('EXISTS', archive_key) == 1
+  archive_terms = archive_terms or redis.call('HMGET', archive_key, 'max', 'until')
+  return archive_terms[1]
 end
 
 local function keep_waiting(until_ms)
@@ -21,15 +25,17 @@ end
 
 -- Hands a session with its end to the archive, if there is one; `s` is nil where its record is gone.
 local function archive(s, e)
-  local v = redis.call('HMGET', archive_key, 'max', 'until')
-  if not v[1] then
+  if not has_archive() then
     return
   end
-  if not s or redis.call('ZCARD', archive_key .. ':q') >= tonumber(v[1]) then
+  local waiting = redis.call('ZCARD', archive_key .. ':q')
+  if not s or waiting >= tonumber(archive_terms[1]) then
     redis.call('HINCRBY', archive_key, 'missed', 1)
     return
   end
   redis.call('HSET', archive_key .. ':r', s.id, pack_record(s, e))
   redis.call('ZADD', archive_key .. ':q', text(now), s.id)
-  keep_waiting(v[2])
+  if waiting == 0 then
+    keep_waiting(archive_terms[2])
+  end
 end

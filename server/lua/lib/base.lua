@@ -26,6 +26,8 @@ local passed = 0
 local may_write = true
 -- The events that this script appended or confirmed, as XRANGE gives them.
 local appended = {}
+-- A function that writes what a library has gathered, after the script has its reply.
+local last_step
 
 -- Cutoff fields of the head that were read, by name; false where there is none.
 local cutoffs = {}
@@ -113,6 +115,9 @@ end
 -- also for one that starts just now and was told nothing. After the reply come the events that
 -- the script appended or confirmed, if any: the calling replica has to remember them.
 local function told(reply)
+  if last_step then
+    last_step()
+  end
   if may_write and passed > head.now then
     keep_time(0)
   end

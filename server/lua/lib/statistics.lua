@@ -14,39 +14,58 @@ local function keep_for_period(key)
   redis.call('PEXPIREAT', key, text(now + STATISTICS_DAYS * DAY_MS), 'NX')
 end
 
--- Adds to the counts under a key. `before` and `after` are the sessions without an end.
-local function add_counts(key, counts, before, after)
-  local hour = math.floor(now % DAY_MS / HOUR_MS)
+-- The tallies of this script by tenant, written once at its end however many sessions it ends. Each is
+-- { counts, subject, change, rise }: by how much the number of sessions has moved, and at most risen.
+local tallies = {}
+
+-- Adds a tally to the counts under a key; `live` is the number of sessions after it.
+local function write_tally(key, t, live)
+  local hour, before = math.floor(now % DAY_MS / HOUR_MS), tonumber(live or 0) - t.change
   local peak = tonumber(redis.call('HGET', key, 'peak:' .. hour) or nil)
   if not peak then
-    redis.call('HSET', key, 'peak:' .. hour, text(math.max(before, after)), 'from:' .. hour, text(before))
+    redis.call('HSET', key, 'peak:' .. hour, text(before + t.rise), 'from:' .. hour, text(before))
     keep_for_period(key)
-  elseif after > peak then
-    redis.call('HSET', key, 'peak:' .. hour, text(after))
+  elseif before + t.rise > peak then
+    redis.call('HSET', key, 'peak:' .. hour, text(before + t.rise))
   end
-  for name, number in pairs(counts) do
+  for name, number in pairs(t.counts) do
     redis.call('HINCRBY', key, name, text(number))
   end
-end
-
--- Notes a subject. A user in Redis whose rights are of an older version may not, which fails no login.
-local function add_subject(key, subject)
-  if subject ~= '' and redis.pcall('PFADD', key .. ':u', subject) == 1 then
+  -- A user in Redis whose rights are of an older version may not do this, which fails no login.
+  if t.subject and redis.pcall('PFADD', key .. ':u', t.subject) == 1 then
     keep_for_period(key .. ':u')
   end
 end
 
--- Counts what has happened in a tenant, after the number of its sessions has moved by `change`.
+local function write_tallies()
+  local day, total = math.floor(now / DAY_MS), tallies['']
+  local all = day_key(day, '')
+  tallies[''] = nil
+  write_tally(all, total, redis.call('HGET', head_key, 'live'))
+  for name, number in pairs(total.counts) do
+    if string.find(name, '^lasted') then
+      redis.call('HINCRBY', head_key, name, text(number))
+    end
+  end
+  for tenant, t in pairs(tallies) do
+    local own = day_key(day, tenant)
+    if redis.call('EXISTS', own) == 1 or redis.call('HINCRBY', all, 'tenants', 1) <= STATISTICS_TENANTS then
+      write_tally(own, t, redis.call('HGET', prefix .. 'c', tenant))
+    end
+  end
+end
+
+-- Counts what has happened in a tenant, by which the number of its sessions has moved by `change`.
+-- A script creates one session at most, so it has one subject.
 local function tally(tenant, counts, change, subject)
-  local day = math.floor(now / DAY_MS)
-  local all, own = day_key(day, ''), day_key(day, tenant)
-  local live = tonumber(redis.call('HGET', head_key, 'live') or 0)
-  add_counts(all, counts, live - change, live)
-  add_subject(all, subject)
-  if redis.call('EXISTS', own) == 1 or redis.call('HINCRBY', all, 'tenants', 1) <= STATISTICS_TENANTS then
-    live = tonumber(redis.call('HGET', prefix .. 'c', tenant) or 0)
-    add_counts(own, counts, live - change, live)
-    add_subject(own, subject)
+  last_step = write_tallies
+  for _, whose in ipairs({ '', tenant }) do
+    local t = tallies[whose] or { counts = {}, change = 0, rise = 0 }
+    tallies[whose], t.change = t, t.change + change
+    t.rise, t.subject = math.max(t.rise, t.change), subject ~= '' and subject or t.subject
+    for name, number in pairs(counts) do
+      t.counts[name] = (t.counts[name] or 0) + number
+    end
   end
 end
 
@@ -59,8 +78,6 @@ local function tally_end(s, e)
       bucket = bucket + (seconds > bound and 1 or 0)
     end
     counts['lasted'], counts['lasted:' .. bucket] = seconds, 1
-    redis.call('HINCRBY', head_key, 'lasted', text(seconds))
-    redis.call('HINCRBY', head_key, 'lasted:' .. bucket, 1)
   end
-  tally(s.tenant, counts, -1, '')
+  tally(s.tenant, counts, -1)
 end

@@ -166,10 +166,10 @@ export class RunningAuthority implements Authority {
     this.#server.forceShutdown();
     hub.stop();
     await this.#metrics?.close();
-    await within(
-      systemClock.monotonicMs() + AUDIT_GRACE_MS,
-      Promise.all([auditFile?.stop(), this.#parts.archiveFile?.stop()]),
-    );
+    const writtenByMs = systemClock.monotonicMs() + AUDIT_GRACE_MS;
+    for (const file of [auditFile, this.#parts.archiveFile]) {
+      if (file !== undefined) await within(writtenByMs, file.stop());
+    }
     await store.close();
   }
 }

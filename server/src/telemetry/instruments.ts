@@ -126,9 +126,9 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     name: "coatcheck_sessions_idle",
     kind: "gauge",
     unit: "{session}",
-    labels: ["le"],
+    labels: ["up_to"],
     meaning:
-      "Active sessions whose last recorded use is at most `le` seconds ago, estimated from a sample of each partition",
+      "Active sessions whose last recorded use is at most `up_to` seconds ago, estimated from a sample of each partition",
     read: ({ sizes }) => idleBuckets(sizes),
   },
   {

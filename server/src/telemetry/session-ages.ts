@@ -10,7 +10,7 @@ import type { Sample } from "./metrics-snapshot.js";
  * one would look like a counter that began anew.
  */
 
-/** Estimates the live sessions by their idleness, in cumulative buckets as Prometheus has them. */
+/** Estimates the live sessions by their idleness, in cumulative buckets. */
 export function idleBuckets(sizes: readonly PartitionSize[]): Sample[] {
   if (sizes.length < PARTITION_COUNT) return [];
   return [...AGE_BOUNDS_SECONDS, Infinity].map((seconds): Sample => {

@@ -45,6 +45,7 @@ export function describeMeasure(fact: Fact): void {
         expect((await measured(world)).audit).toEqual([
           { stream: "audit", ...empty },
           { stream: "denied", ...empty },
+          { stream: "expired", ...empty },
         ]);
         for (const at of [0, 1_000, 2_000, 3_000]) {
           await world.at(at);

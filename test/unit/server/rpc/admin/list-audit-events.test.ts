@@ -79,15 +79,16 @@ describe("a filtered page of the audit trail", () => {
 
     await book.list("", { subject: "ada" });
     await book.list("", { sessionId });
-    const [ofSubject, ...ofSession] = book.reads.map(({ partition, stream }) => [
+    const [changes, expiries, ...ofSession] = book.reads.map(({ partition, stream }) => [
       partition,
       stream,
     ]);
 
-    expect(ofSubject).toEqual([subjectPartition("acme", "ada"), "audit"]);
+    expect(changes).toEqual([subjectPartition("acme", "ada"), "audit"]);
+    expect(expiries).toEqual([subjectPartition("acme", "ada"), "expired"]);
     // Refusals are with their callers, wherever the session is.
     expect(ofSession.filter(([, stream]) => stream === "audit")).toEqual([[3, "audit"]]);
-    expect(ofSession).toHaveLength(1 + PARTITION_COUNT);
+    expect(ofSession).toHaveLength(2 + PARTITION_COUNT);
   });
 
   it("looks at no more entries for a page than it may, however many there are", async () => {

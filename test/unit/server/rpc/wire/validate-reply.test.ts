@@ -44,6 +44,7 @@ const record = fc
     version: fc.maxSafeNat().map((version) => Math.max(1, version)),
     issued: revision,
     nowMs: instant,
+    recordedUses: fc.nat(),
   })
   .map((fields): SessionRecord => ({ ...fields, sessionId: "", state: "active", end: undefined }));
 
