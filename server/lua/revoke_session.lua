@@ -40,11 +40,11 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/recovery.lua
 -- @include lib/changed.lua
 
-local function without_record()
+local function without_record(heir_id)
   if not command.tell then
     return { 'NO_RECORD' }
   end
-  local id = string.sub(KEYS[2], #prefix + 3)
+  local id = heir_id or string.sub(KEYS[2], #prefix + 3)
   for position, tenant_id in ipairs(command.tell) do
     append_changed({ id = id, tenant_id = tenant_id }, command.event .. '.' .. position)
   end
@@ -71,7 +71,10 @@ end
 if command.presented and find_token(s, command.presented) == 'unknown' then
   return { 'NOT_FOUND' }
 end
-local heir = find_heir(s)
+local heir, newest = find_heir(s)
+if newest and newest ~= heir.id then
+  return without_record(newest)
+end
 local heir_id = heir.id ~= s.id and heir.id or ''
 local e = judge(heir)
 if e and e.revision then

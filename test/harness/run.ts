@@ -65,6 +65,7 @@ async function main(options: CourseOptions): Promise<void> {
   if (violations.length === 0) {
     print(`Promises broken, of the tokens that ended: ${outOf(0, evidence.trials.length)}`);
     rmSync(folder, { recursive: true });
+    if (evidence.trials.length === 0) process.exitCode = EXIT.unshown;
     return;
   }
   print(tell(violations));

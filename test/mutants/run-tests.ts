@@ -7,14 +7,17 @@ import { ROOT } from "../support/child.js";
 /** Enough random schedules to meet each mutant that needs them many times over. */
 const SCHEDULES = "2000";
 
+/** A test that waits for what a mutant keeps from happening is red after this, not after a minute. */
+export const IMPATIENT_MS = 10_000;
+
 /** A run of tests in one copy of the tree. */
-interface Run {
+export interface Run {
   readonly tree: string;
   readonly tests: readonly string[];
   readonly redisUrl: string | undefined;
   readonly msMax: number;
   /** More options of vitest. */
-  readonly options?: readonly string[];
+  readonly options: readonly string[];
 }
 
 /** The outcome of a run of tests. */
@@ -23,12 +26,20 @@ interface Outcome {
   readonly failed: number;
   /** The titles of the failed tests, in the order of the files. */
   readonly titles: readonly string[];
+  /** True if nothing failed but by its time limit, which a busy machine does too. */
+  readonly isOnlyLate: boolean;
+  /** True if a file could not be loaded. */
+  readonly isUnloaded: boolean;
 }
 
 interface VitestReport {
   readonly testResults: readonly {
     readonly message: string;
-    readonly assertionResults: readonly { readonly status: string; readonly title: string }[];
+    readonly assertionResults: readonly {
+      readonly status: string;
+      readonly title: string;
+      readonly duration?: number;
+    }[];
   }[];
 }
 
@@ -41,7 +52,13 @@ export async function runTests(run: Run): Promise<Outcome> {
   try {
     report = JSON.parse(readFileSync(reportFile, "utf8")) as VitestReport;
   } catch {
-    return { passed: 0, failed: 1, titles: [lastLine(stderr) ?? "the tests did not run"] };
+    return {
+      passed: 0,
+      failed: 1,
+      titles: [lastLine(stderr) ?? "the tests did not run"],
+      isOnlyLate: true,
+      isUnloaded: false,
+    };
   }
   const results = report.testResults.flatMap(({ assertionResults }) => assertionResults);
   const titles = results.filter(({ status }) => status === "failed").map(({ title }) => title);
@@ -50,7 +67,12 @@ export async function runTests(run: Run): Promise<Outcome> {
   const unloaded = report.testResults.filter(
     ({ assertionResults, message }) => assertionResults.length === 0 && message !== "",
   );
+  const late = results.filter(
+    ({ status, duration = 0 }) => status === "failed" && duration >= IMPATIENT_MS,
+  );
   return {
+    isOnlyLate: late.length > 0 && late.length === titles.length,
+    isUnloaded: unloaded.length > 0,
     passed,
     failed: titles.length + unloaded.length,
     titles: [...titles, ...unloaded.map(({ message }) => message)],
@@ -59,7 +81,7 @@ export async function runTests(run: Run): Promise<Outcome> {
 
 /** Runs vitest in a tree to its end and returns what it wrote to stderr. */
 async function runVitest(
-  { tree, tests, redisUrl, msMax, options = [] }: Run,
+  { tree, tests, redisUrl, msMax, options }: Run,
   reportFile: string,
 ): Promise<string> {
   const vitest = join(ROOT, "node_modules/vitest/vitest.mjs");

@@ -8,7 +8,7 @@ import { ROOT } from "../support/child.js";
 import { print } from "../support/print.js";
 import { loadMutants, type Mutant } from "./mutant.js";
 import { runHarness } from "./run-harness.js";
-import { runTests } from "./run-tests.js";
+import { IMPATIENT_MS, type Run, runTests } from "./run-tests.js";
 import { copyTree, withMutant } from "./tree.js";
 
 /*
@@ -23,7 +23,7 @@ import { copyTree, withMutant } from "./tree.js";
  */
 
 type Verdict =
-  | { readonly kind: "killed"; readonly by: readonly string[] }
+  | { readonly kind: "killed"; readonly by: readonly string[]; readonly isOnlyLate?: boolean }
   | { readonly kind: "survived" }
   /** The mutant cannot be made or does not run, and why. */
   | { readonly kind: "broken"; readonly why: string };
@@ -36,8 +36,7 @@ const UNTOUCHED_MS_MAX = 900_000;
 /** One red test is enough, unless it is the very first: then others have to show that they run. */
 const FIRST_FAILURE = ["--bail=1"];
 const FIRST_PASS = ["--reporter=./test/mutants/red-and-green.ts"];
-/** A test that waits for what a mutant keeps from happening is red after this, not after a minute. */
-const IMPATIENT = ["--testTimeout=10000"];
+const IMPATIENT = [`--testTimeout=${IMPATIENT_MS}`];
 /** A test that is red once on a busy machine says nothing of the mutants. */
 const CALM = ["--retry=2"];
 /** Chance decides what happens while a fault lasts, so one run that finds nothing says little. */
@@ -161,12 +160,9 @@ async function killAll(
     while (performance.now() < endMs) {
       const mutant = waiting.shift();
       if (mutant === undefined) return;
-      const verdict = await withMutant(
-        tree,
-        mutant,
-        async () =>
-          await (byFaults ? judgeByFaults(tree, mutant) : judgeByTests(tree, mutant, redisUrl)),
-      );
+      const verdict = byFaults
+        ? await withMutant(tree, mutant, async () => await judgeByFaults(tree, mutant))
+        : await judgeByTests(tree, mutant, redisUrl);
       print(row(mutant, verdict));
       if (verdict.kind !== "killed") left.push(mutant);
     }
@@ -178,25 +174,36 @@ async function killAll(
   return left.length === 0 ? 0 : 1;
 }
 
-/** Judges by the tests of a mutant. */
+/** Judges by the tests of a mutant. One that is only late counts where it is in time without it. */
 async function judgeByTests(
   tree: string,
   mutant: Mutant,
   redisUrl: string | undefined,
 ): Promise<Verdict> {
   const run = { tree, tests: mutant.tests, redisUrl, msMax: MUTANT_MS_MAX, options: IMPATIENT };
-  const quickRun = { ...run, options: [...IMPATIENT, ...FIRST_FAILURE] };
+  const verdict = await withMutant(tree, mutant, async () => await judgeRun(run, mutant));
+  if (verdict.kind !== "killed" || verdict.isOnlyLate !== true) return verdict;
+  const { titles } = await runTests(run);
+  if (verdict.by.some((title) => !titles.includes(title))) return verdict;
+  const patient = { ...run, msMax: UNTOUCHED_MS_MAX, options: [] };
+  return await withMutant(tree, mutant, async () => await judgeRun(patient, mutant));
+}
+
+async function judgeRun(run: Run, mutant: Mutant): Promise<Verdict> {
+  const quickRun = { ...run, options: [...run.options, ...FIRST_FAILURE] };
   let quick = await runTests(quickRun);
   // On a busy machine another guard may step in, such as that of a late Sync for a dead call.
   if (quick.failed === 0) quick = await runTests(quickRun);
   if (quick.failed === 0) return { kind: "survived" };
-  const { passed, titles } =
-    quick.passed > 0 ? quick : await runTests({ ...run, options: [...IMPATIENT, ...FIRST_PASS] });
+  const { titles, isOnlyLate, isUnloaded } = quick;
   const isRunning =
-    passed > 0 || (await runTests({ ...run, tests: [broadTestOf(mutant)] })).passed > 0;
+    !isUnloaded &&
+    (quick.passed > 0 ||
+      (await runTests({ ...run, options: [...run.options, ...FIRST_PASS] })).passed > 0 ||
+      (await runTests({ ...run, tests: [broadTestOf(mutant)] })).passed > 0);
   return isRunning
-    ? { kind: "killed", by: titles }
-    : { kind: "broken", why: `every test is red: ${titles[0] ?? ""}` };
+    ? { kind: "killed", by: titles, isOnlyLate }
+    : { kind: "broken", why: `no test can pass: ${titles[0] ?? ""}` };
 }
 
 /** Judges by the fault harness: under the mutant's faults it has to find a broken promise. */

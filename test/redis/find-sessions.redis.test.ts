@@ -1,4 +1,4 @@
-// Redis only: a search whose place was in the memory of another process.
+// Redis only: a search whose place was in the memory of another process, and the length of a script.
 
 import { afterEach, beforeEach, expect, inject, it } from "vitest";
 
@@ -35,4 +35,18 @@ it("begins anew where another Redis took over that no replica has pulled from ye
   }
 
   expect([...found].sort()).toEqual(sessions.map(({ sessionId }) => sessionId).sort());
+});
+
+it("reads a few sessions in one step, also where none matches", async () => {
+  for (let made = 0; made < 300; made += 1) await world.create({ subject: "" });
+  const filter = { tenantId: undefined, state: undefined, createdBeforeMs: 1, factsWith: [] };
+
+  const step = await world.store.sessions.find({
+    partition: PARTITION,
+    filter,
+    most: 50,
+    after: undefined,
+  });
+
+  expect(step.read).toBeLessThan(100);
 });

@@ -79,6 +79,25 @@ describe("a session that Redis has forgotten", () => {
     expect(holder.peek(token)).toBeUndefined();
   });
 
+  it("leaves the caches where it is named by its id from before a recovery", async () => {
+    const { sessionId, token } = await forgotten();
+    const former = (await api.create()).session?.sessionId ?? "";
+    const target = { $case: "sessionId", value: former } as const;
+    await api.revoke({ target });
+    // As a recovery leaves it.
+    const redis = new Redis(url);
+    await redis.hset(
+      createKeySpace(namespace).session(partitionOf(former), former),
+      "heir",
+      sessionId,
+    );
+    redis.disconnect();
+
+    await api.revoke({ target, ...EVERYWHERE });
+
+    expect(holder.peek(token)).toBeUndefined();
+  });
+
   it("ends the connections that follow it", async () => {
     const { sessionId, token } = await forgotten();
     const { signal } = holder.follow(token);
@@ -101,12 +120,13 @@ describe("revocations of sessions without a record", () => {
     await api.revoke({ target });
 
     expect(await failure(api.revoke({ target }))).toMatchObject({ reason: "RATE_LIMITED" });
-    expect(await failure(api.batchRevoke({ sessionIds: [target.value, sessionId] }))).toMatchObject(
-      {
-        reason: "STORE_OUTCOME_UNKNOWN",
-        metadata: { revoked: "1" },
-      },
-    );
+    expect(await api.batchRevoke({ sessionIds: [target.value, sessionId] })).toMatchObject({
+      revoked: 1,
+      notFound: 1,
+    });
+    expect(await api.revokeSubject({ subject: "nobody" })).toMatchObject({
+      revokedCountEstimate: 0n,
+    });
     expect(await say(holder, token)).toBe("revoked");
   });
 });

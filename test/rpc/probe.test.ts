@@ -181,3 +181,13 @@ function expectMetrics(text: string): void {
   const lastSuccess = valueOf(text, "coatcheck_probe_last_success_timestamp_seconds") ?? 0;
   expect(Date.now() / 1000 - lastSuccess).toBeLessThan(600);
 }
+
+describe("a probe whose time is over", () => {
+  it("finishes the round that it has begun", async () => {
+    const probe = start([authority.address], "--duration", "100ms");
+
+    await probe.exited;
+
+    expect(probe.stdout).toMatch(/\b1 rounds?\b/);
+  });
+});

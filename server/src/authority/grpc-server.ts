@@ -51,14 +51,7 @@ function addContract(server: Server, parts: AuthorityParts): void {
   server.addService(
     readable(AdminServiceService),
     createAdminService(
-      {
-        ...revocations,
-        store,
-        counters,
-        waits,
-        rates: parts.guards.rates,
-        stats: () => readStatsNow(parts),
-      },
+      { ...revocations, store, counters, waits, stats: () => readStatsNow(parts) },
       calls,
     ),
   );

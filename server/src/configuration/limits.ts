@@ -193,7 +193,7 @@ const definitions = {
     ...perCaller,
     default: 1000,
     max: 100_000_000,
-    unit: "revocations by one caller, in a window, of subjects without sessions and of sessions without a record",
+    unit: "revocations by one caller, in a window, of subjects without sessions; and as many of sessions without a record",
     meaning:
       "`RATE_LIMITED`; sessions that are there are revoked all the same. Each is an event, and takes the place of another in the log",
   },

@@ -104,6 +104,7 @@ function outcomeOf(result: Revocation | SubjectRevocation): Outcome {
   const { achieved, effectiveWithinMs, revision } = result;
   const of = { achieved, effectiveWithinMs, revision };
   if (!("found" in result)) return { outcome: "done", ...of };
-  const outcome = result.found ? "done" : "declined";
+  // Without a record there is a revision all the same, and the same promise.
+  const outcome = result.found || revision !== undefined ? "done" : "declined";
   return { outcome, wasEnded: result.alreadyRevoked, ...of };
 }

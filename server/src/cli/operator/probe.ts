@@ -1,6 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-import { systemClock } from "../../base/clock.js";
 import type { ListenAddress } from "../../base/listen-address.js";
 import {
   EnvironmentError,
@@ -89,19 +88,20 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
     intervalMs: options.interval,
     maxStalenessMs: options.maxStaleness,
     rounds: options.rounds ?? Infinity,
+    durationMs: options.duration ?? Infinity,
     keepsGoing: options.keepGoing === true,
     metricsListen: options.metrics,
     print: print.line.bind(print),
   };
   try {
-    const results = await untilStopped(options.duration, async (stop) => await runProbe(run, stop));
+    const results = await untilStopped(async (stop) => await runProbe(run, stop));
     if (results.exceeded > 0) {
       throw new CommandError(
         EXIT.failed,
         "A revoked session was accepted for longer than the bound",
       );
     }
-    if (results.unknown > 0 && results.within === 0) {
+    if (results.within === 0) {
       throw new CommandError(EXIT.unavailable, "Cannot tell: no round could be measured");
     }
   } catch (error) {
@@ -110,21 +110,16 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
   }
 }
 
-/** Works until a signal of the system, or the time is over. A second signal ends the process. */
-async function untilStopped<Result>(
-  durationMs: number | undefined,
-  work: (stop: AbortSignal) => Promise<Result>,
-): Promise<Result> {
+/** Works until a signal of the system. A second signal ends the process. */
+async function untilStopped<Result>(work: (stop: AbortSignal) => Promise<Result>): Promise<Result> {
   const stopping = new AbortController();
   function stop(): void {
     stopping.abort();
   }
-  const timer = durationMs === undefined ? undefined : systemClock.setTimer(durationMs, stop);
   process.once("SIGINT", stop).once("SIGTERM", stop);
   try {
     return await work(stopping.signal);
   } finally {
-    timer?.cancel();
     process.off("SIGINT", stop).off("SIGTERM", stop);
   }
 }

@@ -19,6 +19,8 @@ export interface ProberOptions extends IssuerOptions {
   readonly instances: number;
   /** The time from the start of a round to that of the next, in ms. */
   readonly intervalMs: number;
+  /** The time after which no round begins, in ms. One that has begun is finished: the bad ones are slow. */
+  readonly durationMs: number;
   /** The bound to hold the caches to, in ms; undefined: the one that the authority tells. */
   readonly maxStalenessMs: number | undefined;
 }
@@ -35,6 +37,7 @@ export async function* probe(options: ProberOptions, stop: AbortSignal): AsyncGe
   function isStopped(): boolean {
     return stop.aborted;
   }
+  const endMs = machineNowMs() + options.durationMs;
   stop.addEventListener("abort", endInstances);
   try {
     for (let round = 0; !isStopped(); round += 1) {
@@ -42,8 +45,9 @@ export async function* probe(options: ProberOptions, stop: AbortSignal): AsyncGe
       const measured = await prober.measureRound(round);
       if (isStopped()) return;
       yield measured;
-      const pauseMs = startedAtMs + options.intervalMs - machineNowMs();
-      await sleep(Math.max(0, pauseMs), undefined, { signal: stop }).catch(() => undefined);
+      const pauseMs = Math.max(0, startedAtMs + options.intervalMs - machineNowMs());
+      if (machineNowMs() + pauseMs >= endMs) return;
+      await sleep(pauseMs, undefined, { signal: stop }).catch(() => undefined);
     }
   } finally {
     stop.removeEventListener("abort", endInstances);

@@ -10,7 +10,6 @@ import type { Revision } from "../../session/revision.js";
 import type { IncidentMode } from "../../store/incident.js";
 import type { Store } from "../../store/store.js";
 import type { CallEnvironment } from "../calls/call-environment.js";
-import type { TellingEnvironment } from "../calls/tell-caches.js";
 import { unary } from "../calls/unary.js";
 import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
@@ -53,7 +52,6 @@ interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
   readonly store: Store;
   readonly counters: RevokingEnvironment["counters"];
   readonly waits: RevokingEnvironment["waits"];
-  readonly rates: TellingEnvironment["rates"];
   readonly stats: () => Promise<AuthorityStats>;
 }
 
@@ -62,8 +60,8 @@ export function createAdminService(
   environment: AdminEnvironment,
   calls: CallEnvironment,
 ): AdminServiceServer {
-  const { store, counters, waits, rates } = environment;
-  const revoking = { store: store.sessions, counters, waits, rates };
+  const { store, counters, waits } = environment;
+  const revoking = { store: store.sessions, counters, waits };
   return {
     getStats: unary(calls, async (request) => {
       enforceRules(GET_STATS_RULES, request);

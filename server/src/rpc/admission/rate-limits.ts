@@ -147,11 +147,19 @@ export class RateLimits {
   }
 
   /**
-   * Counts the events of a revocation that ends nothing; rejects with RATE_LIMITED where they are
-   * too many.
+   * Counts a revocation of a subject that has no sessions; rejects with RATE_LIMITED where it is
+   * one too many.
    */
-  async admitEmptyRevocation(caller: string, events = 1): Promise<void> {
-    await this.#consume("emptyRevocationsPerCallerMax", this.#keyOf(caller), events);
+  async admitEmptyRevocation(caller: string): Promise<void> {
+    await this.#consume("emptyRevocationsPerCallerMax", this.#keyOf(caller));
+  }
+
+  /**
+   * Does the same for the events of a session without a record. They are counted apart, because
+   * anybody with a browser can make up a cookie to log out with.
+   */
+  async admitUnknownSession(caller: string, events: number): Promise<void> {
+    await this.#consume("emptyRevocationsPerCallerMax", `session ${this.#keyOf(caller)}`, events);
   }
 
   #keyOf(caller: string): string | number {

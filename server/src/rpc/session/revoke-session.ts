@@ -6,10 +6,10 @@ import {
 
 import { randomBase62 } from "../../base/random.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
+import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
-import { tellCaches } from "../calls/tell-caches.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { REVOKE_RULES } from "../rules/termination-rules.js";
 import { toWireRevision } from "../wire/convert.js";
@@ -67,6 +67,22 @@ export async function revokeSession(
     recoveredSessionId: result.kind === "told" ? "" : (result.recoveredAs ?? ""),
     ...(await environment.waits.reach(request.propagation, committed, context)),
   };
+}
+
+/**
+ * Repeats a revocation that found no record, and has caches ask anew about the session (R1). Rejects
+ * with RATE_LIMITED where the caller has had too many of these: an OK would promise what is not so.
+ */
+async function tellCaches(
+  { store, rates, counters }: SessionEnvironment,
+  command: RevokeCommand,
+  callerKey: string,
+): Promise<RevokeResult> {
+  const events = command.precondition?.tenantIds?.length ?? 1;
+  await rates.admitUnknownSession(callerKey, events);
+  const result = await store.revoke({ ...command, tellsCaches: true });
+  if (result.kind === "told") counters.countEvents(events);
+  return result;
 }
 
 const NOT_FOUND: RevokeSessionResponse = {

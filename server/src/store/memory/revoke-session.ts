@@ -3,7 +3,7 @@ import { REQUEST_ID_REUSED } from "../commands/request.js";
 import type { RevokeCommand, RevokeResult } from "../commands/revoke-session.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
-import { findHeir } from "./partition/recovery.js";
+import { heirIdOf } from "./partition/recovery.js";
 
 /**
  * Ends one session, also an expired one, which might be recovered otherwise, and in place of one
@@ -26,7 +26,11 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   if (!holdsToken(record, command.presentedDigest, nowMs)) {
     return { kind: "not-found" };
   }
-  const heir = findHeir(partition, record);
+  const sessionId = heirIdOf(partition, record);
+  const heir = partition.records.get(sessionId);
+  if (heir === undefined) {
+    return withoutRecord(partition, { ...command, sessionId }, nowMs);
+  }
   const recoveredAs = heir === record ? undefined : heir.sessionId;
   const verdict = partition.judge(heir, nowMs);
   if (verdict.kind === "dead" && verdict.revision !== undefined) {

@@ -95,9 +95,14 @@ export function handOver(
 }
 
 /** Finds the session that goes on for one that was recovered. Any other one is its own heir. */
-export function findHeir({ records }: MemoryPartition, record: MemoryRecord): MemoryRecord {
+export function findHeir(partition: MemoryPartition, record: MemoryRecord): MemoryRecord {
+  return partition.records.get(heirIdOf(partition, record)) ?? record;
+}
+
+/** Returns the id of that heir, also where its record is gone. */
+export function heirIdOf({ records }: MemoryPartition, record: MemoryRecord): string {
   const { heirId } = records.get(record.lineId ?? "") ?? record;
-  return records.get(heirId ?? "") ?? record;
+  return heirId ?? record.sessionId;
 }
 
 /**

@@ -184,8 +184,8 @@ describe("the state of the way to Redis, as the log is told it", () => {
     state.up();
     readAll();
     link.stop();
-    state.connectionFailed("ECONNRESET");
     state.down();
+    state.connectionFailed("ECONNREFUSED");
 
     expect(told()).toEqual(["well"]);
   });
