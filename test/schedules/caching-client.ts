@@ -52,7 +52,7 @@ export class CachingClient {
     this.options = options;
     const filter = createTenantFilter(options.tenants);
     this.filter = {
-      key: filter.key,
+      ...filter,
       admits: (entry) => {
         const isAdmitted = filter.admits(entry);
         this.hasWithheld ||= !isAdmitted;

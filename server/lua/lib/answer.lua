@@ -1,7 +1,8 @@
 -- Answers one token, for validate_session, validate_batch and validate_readonly.
 --
 -- A reply is one string: outcome, flags (1 authenticated_at, 2 grace, 4 end; 8, 16
--- and 32 are warnings for ip, agent and device; 64 the two numbers of the token family),
+-- and 32 are warnings for ip, agent and device; 64 the two numbers of the token family;
+-- 128 the ms for which a followed session can still be recovered),
 -- the head's two numbers, the values that the flags announce, and for VALID the packed
 -- record. Outcome 255 has no more
 -- than its header: the log ends before the revision that the caller has seen.
@@ -58,6 +59,13 @@ local function answer(s, digest, tenant, touch, options)
     return refuse('not-found')
   end
   local e = judge(s)
+  if e and e.outcome == 'expired-idle' and options and options.family then
+    local window = tonumber(redis.call('HGET', s.key, 'window') or 0)
+    local recoverable_for = math.min(e.at + window, s.absolute) - now
+    if recoverable_for > 0 then
+      return header(outcome_code(e.outcome), 4 + 128) .. pack_end(e) .. struct.pack('<d', recoverable_for)
+    end
+  end
   if e then
     return refuse(e.outcome, e)
   end

@@ -25,6 +25,32 @@ async function familyOf(world: World, ticket: Ticket): Promise<Revision | undefi
 
 /** A followed session: which name it has, and what is answered about it. */
 export function describeFollow(fact: Fact): void {
+  describe("a followed session that has idled out", () => {
+    for (const [recoveryWindowMs, atMs, leftMs] of [
+      [0, 60_000, undefined],
+      [100_000, 60_000, 100_000],
+      [100_000, 159_999, 1],
+      [100_000, 160_000, undefined],
+      [900_000, 60_000, 540_000],
+    ] as const) {
+      fact(
+        `is recoverable for ${leftMs ?? "no"} ms of ${recoveryWindowMs} at ${atMs}`,
+        async (world) => {
+          const policy = { idleTimeoutMs: 60_000, absoluteTimeoutMs: 600_000, recoveryWindowMs };
+          const session = await world.create({ policy });
+          await world.at(atMs);
+
+          const { outcome, recoverableForMs } = await ask(world, {
+            ...session,
+            family: session.revision,
+          });
+
+          expect([outcome, recoverableForMs]).toEqual(["expired-idle", leftMs]);
+        },
+      );
+    }
+  });
+
   describe("a token family", () => {
     fact("has the revision of the creation for its name before any rotation", async (world) => {
       const session = await world.create();

@@ -3,8 +3,8 @@ import type { SessionClientOptions } from "@coatcheck/client";
 /** The options of every SDK client that the probe makes. */
 export type ServiceOptions = Pick<
   SessionClientOptions,
-  "target" | "credentials" | "serviceKey" | "tenantId" | "clientName"
->;
+  "target" | "credentials" | "serviceKey" | "clientName"
+> & { readonly tenantId: string };
 
 /** The questions to an instance, each with its answer. */
 export interface InstanceCalls {

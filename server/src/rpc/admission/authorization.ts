@@ -18,7 +18,8 @@ import { RpcError } from "../wire/status.js";
  *
  * `tenants` says how a call is kept to the caller's own tenants (S-28):
  *
- * - `field`: the request names one tenant, and it must be the caller's.
+ * - `field`: the request names one tenant, and it must be the caller's. With `any_tenant` in
+ *   its place, that is a `filter`.
  * - `filter`: the request names several, all of them the caller's; none means all
  *   that the caller has.
  * - `optional`: as `field`, but an empty one means every tenant, so only a caller
@@ -137,7 +138,9 @@ export function authorize(caller: Caller, path: string, request: unknown): void 
     throw notAllowed("The caller has no role that allows this method");
   }
   if (caller.tenants !== undefined) {
-    requireTenants(caller, row.tenants, request);
+    const anyTenant = tenantIdIn(request) === "" ? fieldOf(request, "anyTenant") : undefined;
+    if (anyTenant === undefined) requireTenants(caller, row.tenants, request);
+    else requireTenants(caller, "filter", anyTenant);
   }
 }
 

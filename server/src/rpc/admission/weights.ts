@@ -72,7 +72,9 @@ export function weigh(path: string, request: unknown): number {
     return 1;
   }
   const weight = typeof row === "number" ? row : row.each * countOf(Reflect.get(request, row.of));
-  const heavier = Math.ceil(Math.max(weight, sizeOf(request) / BYTES_OF_ONE));
+  // A validation for any tenant reads the session first.
+  const reads = Reflect.get(request, "anyTenant") === undefined ? 0 : 1;
+  const heavier = Math.ceil(Math.max(weight + reads, sizeOf(request) / BYTES_OF_ONE));
   return Math.min(Math.max(1, heavier), WEIGHT_MAX);
 }
 

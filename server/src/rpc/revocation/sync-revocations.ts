@@ -35,8 +35,13 @@ export async function syncRevocations(
     staleAllowed: request.staleAllowed,
     staleAccepts: Number(request.staleAccepts),
   });
+  const coverage = request.tenantIds.length === 0 ? receiver.filter.coverage : undefined;
   // Asked after the pulls of this answer, which have brought the incident mode along.
-  return encodeSyncAnswer(answer, { deploymentId, maxStalenessMs: incidents.maxStalenessMs });
+  return encodeSyncAnswer(answer, {
+    deploymentId,
+    coverage,
+    maxStalenessMs: incidents.maxStalenessMs,
+  });
 }
 
 /** The position of the caller once it has applied the answer. */

@@ -8,7 +8,7 @@ export type PositionedRequest = WatchRevocationsRequest;
 
 const SAFE_INTEGERS = 2n ** 53n;
 /** Tenants whose events one client asks for: each event is compared with them. */
-const TENANTS_MAX = 64;
+export const TENANTS_MAX = 64;
 
 // Between two Syncs, which are a second apart: nobody answers that often.
 const STALE_ACCEPTS_END = 2n ** 32n;

@@ -38,6 +38,7 @@ import {
   sessionIdIfNamed,
   SUBJECT_BYTES_MAX,
 } from "./owner-rules.js";
+import { TENANTS_MAX } from "./revocation-rules.js";
 
 /** Attributes of one session: keys and values together, in UTF-8 bytes. */
 const ATTRIBUTES_BYTES_MAX = 8192;
@@ -124,7 +125,21 @@ export function timedRules(nowMs: () => number): TimedRules {
 /** The rules of ValidateSession, and of each item of a batch. */
 export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
   {
-    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
+    // With `any_tenant` there is none to check: a rule below demands that.
+    tenantId: [identifier("tenant_id", (m) => (m.anyTenant ? "any" : m.tenantId), TENANT_BYTES)],
+    anyTenant: {
+      tenantIds: [
+        itemCount("any_tenant.tenant_ids", (m) => m.anyTenant?.tenantIds ?? [], TENANTS_MAX),
+        plain(
+          "any_tenant.tenant_ids",
+          "tenant ids of 1 to 128 bytes",
+          ({ anyTenant }) =>
+            anyTenant?.tenantIds.every(
+              (id) => id !== "" && utf8Bytes(id) <= TENANT_BYTES.bytesMax,
+            ) ?? true,
+        ),
+      ],
+    },
     // A malformed token is an answer: MALFORMED.
     token: [],
     touch: [knownEnum("touch", (m) => m.touch, TouchMode)],
@@ -156,6 +171,9 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     },
   },
   [
+    plain("any_tenant", "absent with `tenant_id` or `followed`", (m) => {
+      return m.anyTenant === undefined || (m.tenantId === "" && m.followed === undefined);
+    }),
     plain("token", "empty with `followed`", (m) => m.followed === undefined || m.token === ""),
     plain("touch", "PEEK with `followed`: nobody used the session", (m) => {
       return m.followed === undefined || m.touch === TouchMode.PEEK;

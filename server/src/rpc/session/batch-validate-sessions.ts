@@ -10,7 +10,7 @@ import type { AuditOrigin } from "../../store/commands/audit-origin.js";
 import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.js";
 import { StoreBehindError } from "../../store/store-error.js";
 import { requireTenant } from "../admission/authorization.js";
-import { enforceRules } from "../rules/field-rules.js";
+import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { BATCH_RULES } from "../rules/session-rules.js";
 import { type RpcError, toRpcStatus } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
@@ -73,6 +73,7 @@ class Batch {
     const refused = new Set<string>();
     items.forEach((item, index) => {
       try {
+        if (item.anyTenant !== undefined) throw invalidField("any_tenant", "absent in a batch");
         requireTenant(this.#context.caller, item.tenantId);
         const command = readValidate(item);
         if (command === undefined) {

@@ -8,10 +8,12 @@ import {
 import { partitionOf } from "../../session/partition.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
 import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.js";
+import { tenantsToWatch } from "../admission/authorization.js";
 import type { CallContext } from "../calls/call-context.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { VALIDATE_RULES } from "../rules/session-rules.js";
 import { floorMillis, fromWireRevision } from "../wire/convert.js";
+import { sessionOf } from "../wire/session-codec.js";
 import {
   encodeFollowedReply,
   encodeMalformedReply,
@@ -28,16 +30,33 @@ export type ItemResult =
 export async function validateSession(
   environment: SessionEnvironment,
   request: ValidateSessionRequest,
-  context: Pick<CallContext, "callerKey" | "origin">,
+  context: Pick<CallContext, "caller" | "callerKey" | "origin">,
 ): Promise<Buffer> {
-  const command = readValidate(request);
+  let command = readValidate(request);
   if (command === undefined) {
     return answerMalformed(environment);
+  }
+  if (request.anyTenant !== undefined) {
+    const tenantIds = tenantsToWatch(context.caller, request.anyTenant.tenantIds);
+    command = { ...command, tenantId: await findTenant(environment, command, tenantIds) };
   }
   const reply = await environment.store.validate(command);
   await countMiss(environment, { command, reply, callerKey: context.callerKey });
   if (reply.outcome === "binding-mismatch") environment.onMismatch(context.origin, command);
   return answer(environment, command, reply);
+}
+
+/**
+ * Finds the tenant of a session among some; undefined: among all. It is for good, so the read
+ * need not be one step with the validation. Empty, which no session has, where there is none.
+ */
+async function findTenant(
+  environment: SessionEnvironment,
+  { sessionId }: ValidateCommand,
+  tenantIds: readonly string[] | undefined,
+): Promise<string> {
+  const record = await environment.store.read(sessionId, tenantIds && { tenantIds });
+  return record === undefined ? "" : sessionOf(record).tenantId;
 }
 
 /**

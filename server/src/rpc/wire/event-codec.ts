@@ -1,5 +1,6 @@
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import {
+  type Coverage as WireCoverage,
   type Revision as WireRevision,
   Range as WireRange,
   ResetReason as WireResetReason,
@@ -12,6 +13,7 @@ import {
 
 import type { EventTarget, RevocationEvent } from "../../session/event.js";
 import type { SyncAnswer } from "../../watch/sync/answer-sync.js";
+import type { Coverage } from "../../watch/tail/tenant-filter.js";
 import type { EventRange, ResetReason, WatchCodec } from "../../watch/tail/watch-codec.js";
 import {
   millisToDuration,
@@ -60,13 +62,14 @@ export const eventCodec: WatchCodec = {
   },
   progress: (ranges) =>
     encodeResponse({ $case: "progress", value: { ranges: ranges.map(toWireRange) } }),
-  opened: ({ position, deploymentId, maxStalenessMs }) =>
+  opened: ({ position, deploymentId, maxStalenessMs, coverage }) =>
     encodeResponse({
       $case: "opened",
       value: {
         position: position.map(toWireRevision),
         deploymentId,
         maxStaleness: millisToDuration(maxStalenessMs),
+        coverage: toWireCoverage(coverage),
       },
     }),
   reset: ({ at, reason }) =>
@@ -92,7 +95,11 @@ export function codecGranting(maxStalenessMs: () => number): WatchCodec {
 /** Encodes the answer to a Sync. Its events are copied and not encoded again. */
 export function encodeSyncAnswer(
   answer: SyncAnswer,
-  grant: { readonly deploymentId: string; readonly maxStalenessMs: number },
+  grant: {
+    readonly deploymentId: string;
+    readonly maxStalenessMs: number;
+    readonly coverage?: Coverage | undefined;
+  },
 ): Buffer {
   const rest = SyncRevocationsResponse.encode({
     ranges: answer.ranges.map(toWireRange),
@@ -104,6 +111,7 @@ export function encodeSyncAnswer(
     })),
     maxStaleness: millisToDuration(grant.maxStalenessMs),
     deploymentId: grant.deploymentId,
+    coverage: toWireCoverage(grant.coverage),
   }).finish();
   return Buffer.concat([rest, ...answer.events]);
 }
@@ -147,6 +155,11 @@ function toWireTarget(target: EventTarget): WireEvent["target"] {
     case "all":
       return { $case: "all", value: {} };
   }
+}
+
+function toWireCoverage(coverage: Coverage | undefined): WireCoverage | undefined {
+  if (coverage === "every-tenant") return { everyTenant: true, tenantIds: [] };
+  return coverage && { everyTenant: false, tenantIds: [...coverage] };
 }
 
 function toWireRange(range: EventRange): WireRange {

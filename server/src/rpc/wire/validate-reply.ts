@@ -86,9 +86,10 @@ export function encodeValidateReply(reply: ValidateReply, terms: ReplyTerms): Bu
  * kept, because it answers no token.
  */
 export function encodeFollowedReply(reply: ValidateReply, maxStalenessMs: number): Buffer {
-  const { record, tokenFamily } = reply;
+  const { record, tokenFamily, recoverableForMs } = reply;
   const response = {
     ...refusalOf(reply, maxStalenessMs),
+    recoverableFor: recoverableForMs === undefined ? undefined : millisToDuration(recoverableForMs),
     ...(record && {
       issued: toWireRevision(record.issued),
       validFor: millisToDuration(validForMs(record, reply.graceLeftMs)),

@@ -46,5 +46,7 @@ export interface ValidateReply {
   readonly tokenFamily: Revision | undefined;
   /** The end of a session that has ended; with `rotated` that of a replaced one. */
   readonly end: SessionEnd | undefined;
+  /** Only for a token family, where the session has idled out and can be recovered: for how long. */
+  readonly recoverableForMs?: number | undefined;
   readonly bindingWarnings: readonly BindingField[];
 }

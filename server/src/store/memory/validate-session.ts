@@ -4,10 +4,15 @@ import { findToken, type TokenStanding } from "../../session/rules/token-slots.j
 import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
 import { StoreBehindError } from "../store-error.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
-import { type MemoryRecord, recordUse } from "./partition/memory-record.js";
+import {
+  isRecoverable,
+  type MemoryRecord,
+  recordUse,
+  retainedUntilMs,
+} from "./partition/memory-record.js";
 
 /** A refusal: its outcome and the session's end. */
-type Refusal = Pick<ValidateReply, "outcome" | "end">;
+type Refusal = Pick<ValidateReply, "outcome" | "end" | "recoverableForMs">;
 
 /** Answers one token. The order of the checks is the contract's. */
 export function validateSession(
@@ -48,6 +53,7 @@ export function validateSession(
     graceLeftMs: standing.kind === "previous" ? standing.graceLeftMs : undefined,
     tokenFamily: record.tokenFamily,
     end: undefined,
+    recoverableForMs: undefined,
     bindingWarnings: binding.warnings,
   };
 }
@@ -98,12 +104,17 @@ function refuseBySession(
   }
   const verdict = partition.judge(record, nowMs);
   if (verdict.kind === "dead") {
-    return verdict;
+    if (command.tokenFamily === undefined || !isRecoverable(record, verdict, nowMs)) return verdict;
+    const untilMs = Math.min(retainedUntilMs(record, verdict), record.absoluteDeadlineMs);
+    return { ...verdict, recoverableForMs: untilMs - nowMs };
   }
   return standing.kind === "retired" ? { outcome: "rotated", end: undefined } : undefined;
 }
 
-function refuse(partition: MemoryPartition, { outcome, end }: Refusal): ValidateReply {
+function refuse(
+  partition: MemoryPartition,
+  { outcome, end, recoverableForMs }: Refusal,
+): ValidateReply {
   return {
     outcome,
     asOf: partition.log.head,
@@ -112,6 +123,7 @@ function refuse(partition: MemoryPartition, { outcome, end }: Refusal): Validate
     graceLeftMs: undefined,
     tokenFamily: undefined,
     end,
+    recoverableForMs,
     bindingWarnings: [],
   };
 }

@@ -190,6 +190,7 @@ const FLAG_AUTHENTICATED = 1;
 const FLAG_GRACE = 2;
 const FLAG_END = 4;
 const FLAG_FAMILY = 64;
+const FLAG_RECOVERABLE = 128;
 const WARNINGS: readonly (readonly [flag: number, field: BindingField])[] = [
   [8, "ip_address"],
   [16, "user_agent"],
@@ -215,6 +216,7 @@ function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply | "behin
   const authenticatedAtMs = (flags & FLAG_AUTHENTICATED) === 0 ? undefined : reader.number();
   const graceLeftMs = (flags & FLAG_GRACE) === 0 ? undefined : reader.number();
   const end = (flags & FLAG_END) === 0 ? undefined : readEnd(reader);
+  const recoverableForMs = (flags & FLAG_RECOVERABLE) === 0 ? undefined : reader.number();
   const tokenFamily =
     (flags & FLAG_FAMILY) === 0
       ? undefined
@@ -231,6 +233,7 @@ function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply | "behin
     graceLeftMs,
     tokenFamily,
     end,
+    recoverableForMs,
     bindingWarnings:
       flags < 8 ? [] : WARNINGS.filter(([flag]) => (flags & flag) !== 0).map(([, field]) => field),
   };

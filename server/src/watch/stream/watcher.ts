@@ -3,6 +3,7 @@ import type { Clock } from "../../base/clock.js";
 import type { Revision } from "../../session/revision.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import type { RevocationHub } from "../tail/revocation-hub.js";
+import type { Coverage } from "../tail/tenant-filter.js";
 import type { WatchCodec } from "../tail/watch-codec.js";
 import type { WatchOptions } from "../tail/watch-options.js";
 import { nextMessage, type NextStep } from "./next-message.js";
@@ -57,6 +58,7 @@ export class Watcher {
   readonly identity: WatcherIdentity;
   readonly #environment: WatcherEnvironment;
   readonly #deploymentId: string;
+  readonly #coverage: Coverage;
   readonly #sink: WatchSink;
   readonly #state: StreamState;
   readonly #alarm: Alarm;
@@ -71,6 +73,7 @@ export class Watcher {
     const { clock, options } = environment;
     this.identity = start.identity;
     this.#environment = environment;
+    this.#coverage = start.filter.coverage;
     this.#deploymentId = start.deploymentId;
     this.#sink = sink;
     this.#alarm = new Alarm(clock, () => {
@@ -228,6 +231,7 @@ export class Watcher {
           position: message.position,
           deploymentId: this.#deploymentId,
           maxStalenessMs: options.maxStalenessMs,
+          coverage: this.#coverage,
         });
       case "batch":
         return message.bytes;

@@ -1,5 +1,6 @@
 import type { RevocationEvent } from "../../session/event.js";
 import type { Revision } from "../../session/revision.js";
+import type { Coverage } from "./tenant-filter.js";
 
 /** A stretch of one partition's log without a hole. */
 export interface EventRange {
@@ -23,6 +24,7 @@ interface Opening {
   readonly position: readonly Revision[];
   readonly deploymentId: string;
   readonly maxStalenessMs: number;
+  readonly coverage?: Coverage;
 }
 
 /**

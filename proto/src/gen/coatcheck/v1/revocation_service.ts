@@ -121,7 +121,22 @@ export interface Opened {
   /** The deployment that answers. */
   deploymentId: string;
   /** The staleness bound L. */
-  maxStaleness: Duration | undefined;
+  maxStaleness:
+    | Duration
+    | undefined;
+  /** The tenants whose events this stream brings, as long as it lasts. */
+  coverage: Coverage | undefined;
+}
+
+/**
+ * The tenants whose events are not left out of ranges. A position says nothing
+ * about any other tenant.
+ */
+export interface Coverage {
+  /** True if nothing is left out. */
+  everyTenant: boolean;
+  /** Otherwise the tenants, each once. */
+  tenantIds: string[];
 }
 
 /** Events in the order of the log. */
@@ -276,6 +291,11 @@ export interface SyncRevocationsResponse {
     | undefined;
   /** The deployment that answers. */
   deploymentId: string;
+  /**
+   * The tenants whose events this answer brings. Only where the request named
+   * none: otherwise they are those that it named.
+   */
+  coverage: Coverage | undefined;
 }
 
 function createBaseWatchRevocationsRequest(): WatchRevocationsRequest {
@@ -526,7 +546,7 @@ export const WatchRevocationsResponse: MessageFns<WatchRevocationsResponse> = {
 };
 
 function createBaseOpened(): Opened {
-  return { position: [], deploymentId: "", maxStaleness: undefined };
+  return { position: [], deploymentId: "", maxStaleness: undefined, coverage: undefined };
 }
 
 export const Opened: MessageFns<Opened> = {
@@ -539,6 +559,9 @@ export const Opened: MessageFns<Opened> = {
     }
     if (message.maxStaleness !== undefined) {
       Duration.encode(message.maxStaleness, writer.uint32(26).fork()).join();
+    }
+    if (message.coverage !== undefined) {
+      Coverage.encode(message.coverage, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -580,6 +603,14 @@ export const Opened: MessageFns<Opened> = {
             message.maxStaleness = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.coverage = Coverage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -602,6 +633,76 @@ export const Opened: MessageFns<Opened> = {
     message.maxStaleness = (object.maxStaleness !== undefined && object.maxStaleness !== null)
       ? Duration.fromPartial(object.maxStaleness)
       : undefined;
+    message.coverage = (object.coverage !== undefined && object.coverage !== null)
+      ? Coverage.fromPartial(object.coverage)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseCoverage(): Coverage {
+  return { everyTenant: false, tenantIds: [] };
+}
+
+export const Coverage: MessageFns<Coverage> = {
+  encode(message: Coverage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.everyTenant !== false) {
+      writer.uint32(8).bool(message.everyTenant);
+    }
+    for (const v of message.tenantIds) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Coverage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCoverage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.everyTenant = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.tenantIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Coverage>, I>>(base?: I): Coverage {
+    return Coverage.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Coverage>, I>>(object: I): Coverage {
+    const message = createBaseCoverage();
+    message.everyTenant = object.everyTenant ?? false;
+    message.tenantIds = object.tenantIds?.map((e) => e) || [];
     return message;
   },
 };
@@ -1480,7 +1581,15 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
 };
 
 function createBaseSyncRevocationsResponse(): SyncRevocationsResponse {
-  return { ranges: [], events: [], heads: [], resets: [], maxStaleness: undefined, deploymentId: "" };
+  return {
+    ranges: [],
+    events: [],
+    heads: [],
+    resets: [],
+    maxStaleness: undefined,
+    deploymentId: "",
+    coverage: undefined,
+  };
 }
 
 export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
@@ -1502,6 +1611,9 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     }
     if (message.deploymentId !== "") {
       writer.uint32(50).string(message.deploymentId);
+    }
+    if (message.coverage !== undefined) {
+      Coverage.encode(message.coverage, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -1567,6 +1679,14 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
             message.deploymentId = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.coverage = Coverage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1592,6 +1712,9 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
       ? Duration.fromPartial(object.maxStaleness)
       : undefined;
     message.deploymentId = object.deploymentId ?? "";
+    message.coverage = (object.coverage !== undefined && object.coverage !== null)
+      ? Coverage.fromPartial(object.coverage)
+      : undefined;
     return message;
   },
 };

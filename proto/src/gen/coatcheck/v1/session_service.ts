@@ -208,9 +208,18 @@ export interface FollowedSession {
   tokenFamily: Revision | undefined;
 }
 
+/** The tenants among which the session of a token is looked for. */
+export interface AnyTenant {
+  /** At most 64, each one the caller's own; none means all that the caller has. */
+  tenantIds: string[];
+}
+
 /** The token to validate. */
 export interface ValidateSessionRequest {
-  /** Required. A token of another tenant is NOT_FOUND. */
+  /**
+   * Required, but empty with `any_tenant`. A token of another tenant is
+   * NOT_FOUND.
+   */
   tenantId: string;
   /** The token as the user presented it. Empty where `followed` is given. */
   token: string;
@@ -242,7 +251,15 @@ export interface ValidateSessionRequest {
    * or ROTATED, also where its family is not known. A session of another tenant
    * is NOT_FOUND.
    */
-  followed: FollowedSession | undefined;
+  followed:
+    | FollowedSession
+    | undefined;
+  /**
+   * In place of `tenant_id`, for a caller that learns the tenant from the
+   * answer. It costs one more read of the store. Not with `followed`, and not in
+   * a batch.
+   */
+  anyTenant: AnyTenant | undefined;
 }
 
 /** The answer for one token. */
@@ -305,7 +322,14 @@ export interface ValidateSessionResponse {
    * where it is not known: the session, or its token, was made by a version of
    * before.
    */
-  tokenFamily: Revision | undefined;
+  tokenFamily:
+    | Revision
+    | undefined;
+  /**
+   * Only with `followed` and EXPIRED_IDLE: the time for which the session can
+   * still be recovered. Absent where it cannot.
+   */
+  recoverableFor: Duration | undefined;
 }
 
 /** Tokens to validate. */
@@ -1547,6 +1571,61 @@ export const FollowedSession: MessageFns<FollowedSession> = {
   },
 };
 
+function createBaseAnyTenant(): AnyTenant {
+  return { tenantIds: [] };
+}
+
+export const AnyTenant: MessageFns<AnyTenant> = {
+  encode(message: AnyTenant, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.tenantIds) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AnyTenant {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAnyTenant();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<AnyTenant>, I>>(base?: I): AnyTenant {
+    return AnyTenant.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<AnyTenant>, I>>(object: I): AnyTenant {
+    const message = createBaseAnyTenant();
+    message.tenantIds = object.tenantIds?.map((e) => e) || [];
+    return message;
+  },
+};
+
 function createBaseValidateSessionRequest(): ValidateSessionRequest {
   return {
     tenantId: "",
@@ -1557,6 +1636,7 @@ function createBaseValidateSessionRequest(): ValidateSessionRequest {
     requirements: undefined,
     minRevision: undefined,
     followed: undefined,
+    anyTenant: undefined,
   };
 }
 
@@ -1585,6 +1665,9 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
     }
     if (message.followed !== undefined) {
       FollowedSession.encode(message.followed, writer.uint32(66).fork()).join();
+    }
+    if (message.anyTenant !== undefined) {
+      AnyTenant.encode(message.anyTenant, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -1666,6 +1749,14 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
             message.followed = FollowedSession.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.anyTenant = AnyTenant.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1699,6 +1790,9 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
     message.followed = (object.followed !== undefined && object.followed !== null)
       ? FollowedSession.fromPartial(object.followed)
       : undefined;
+    message.anyTenant = (object.anyTenant !== undefined && object.anyTenant !== null)
+      ? AnyTenant.fromPartial(object.anyTenant)
+      : undefined;
     return message;
   },
 };
@@ -1717,6 +1811,7 @@ function createBaseValidateSessionResponse(): ValidateSessionResponse {
     ended: undefined,
     bindingWarnings: [],
     tokenFamily: undefined,
+    recoverableFor: undefined,
   };
 }
 
@@ -1757,6 +1852,9 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     }
     if (message.tokenFamily !== undefined) {
       Revision.encode(message.tokenFamily, writer.uint32(98).fork()).join();
+    }
+    if (message.recoverableFor !== undefined) {
+      Duration.encode(message.recoverableFor, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -1870,6 +1968,14 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
             message.tokenFamily = Revision.decode(reader, reader.uint32());
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.recoverableFor = Duration.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1912,6 +2018,9 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     message.bindingWarnings = object.bindingWarnings?.map((e) => e) || [];
     message.tokenFamily = (object.tokenFamily !== undefined && object.tokenFamily !== null)
       ? Revision.fromPartial(object.tokenFamily)
+      : undefined;
+    message.recoverableFor = (object.recoverableFor !== undefined && object.recoverableFor !== null)
+      ? Duration.fromPartial(object.recoverableFor)
       : undefined;
     return message;
   },
