@@ -6,6 +6,7 @@ export {
 } from "./base/errors.js";
 export { InvalidArgumentError } from "./base/invalid-argument.js";
 export { Token, type TokenLike } from "./base/token.js";
+export type { EndedSession } from "./following/ended-session.js";
 export type { Follow } from "./following/followers.js";
 export type { FailureCause } from "./freshness/failure-report.js";
 export type { Freshness } from "./freshness/freshness.js";
@@ -39,7 +40,7 @@ export type {
 export type { OwnerCondition, SessionOwner } from "./mutating/owner.js";
 export type { SessionClientOptions } from "./options/client-options.js";
 export type { ReadyOptions } from "./options/ready-options.js";
-export { createSessionClient, type SessionClient } from "./session-client.js";
+export { createSessionClient, type SessionClient, type TenantSessions } from "./session-client.js";
 export type {
   ClientStatus,
   LastFailure,
@@ -57,7 +58,7 @@ export type { Validation } from "./validating/validation.js";
 
 // For libraries
 export { systemClock, type Clock, type Timer } from "./base/clock.js";
-export type { EventTarget, RevocationEvent } from "./base/event.js";
+export type { EventTarget, RevocationEvent, Tenants } from "./base/event.js";
 export type { Randomness } from "./base/random.js";
 export type { Revision } from "./base/revision.js";
 export type {

@@ -1,13 +1,10 @@
 import { SessionAuthorityError } from "./base/errors.js";
 import type { RevocationEvent } from "./base/event.js";
-import { instantOf } from "./base/instant.js";
-import type { Revision } from "./base/revision.js";
 import type { Session } from "./base/session.js";
 import { Token, type TokenLike } from "./base/token.js";
-import type { Changes } from "./cache/log-follower.js";
-import { ValidationCache } from "./cache/validation-cache.js";
-import { Followers, type Follow } from "./following/followers.js";
-import { RevocationWatch } from "./freshness/revocation-watch.js";
+import { ClientCore } from "./client-core.js";
+import type { EndedSession } from "./following/ended-session.js";
+import type { Follow } from "./following/followers.js";
 import type {
   CreateOptions,
   GetOptions,
@@ -31,33 +28,21 @@ import type {
   UpdatedSession,
 } from "./mutating/mutation-results.js";
 import { Mutations } from "./mutating/mutations.js";
-import { OwnCalls } from "./mutating/own-calls.js";
+import type { OwnCalls } from "./mutating/own-calls.js";
 import { Revocations } from "./mutating/revocations.js";
-import {
-  INITIAL_STALENESS_MS,
-  resolveOptions,
-  SDK_VERSION,
-  type ResolvedOptions,
-  type SessionClientOptions,
-} from "./options/client-options.js";
-import { STALENESS_MIN_MS } from "./options/client-shape.js";
-import { callable } from "./options/kinds.js";
+import { resolveOptions, type SessionClientOptions } from "./options/client-options.js";
+import { callable, name } from "./options/kinds.js";
 import { readArgument, readOptions } from "./options/read-options.js";
 import { READY, type ReadyOptions } from "./options/ready-options.js";
-import { readStatus, type ClientStatus } from "./reporting/client-status.js";
-import { registerMetrics } from "./reporting/register-metrics.js";
-import { RevocationListeners } from "./reporting/revocation-listeners.js";
-import { createGrpcTransport } from "./transport/grpc-transport.js";
-import type { Transport } from "./transport/transport.js";
-import { RefusalReporter } from "./validating/refusal-reporter.js";
-import { TouchReporter } from "./validating/touch-reporter.js";
+import { chooseTenant, isServed } from "./options/tenant-choice.js";
+import type { ClientStatus } from "./reporting/client-status.js";
+import type { TenantScope } from "./validating/asked.js";
 import type { ValidateOptions } from "./validating/validate-options.js";
-import { createValidationCounters } from "./validating/validation-counters.js";
 import type { Validation } from "./validating/validation.js";
-import { Validator } from "./validating/validator.js";
 
 /**
- * A client for the sessions of one tenant.
+ * A client for the sessions of one tenant, or of several. With several, a call that does not say
+ * which is an `InvalidArgumentError`.
  *
  * It connects when it is first used. The methods that return a promise never
  * throw before they return it. Those that change or read sessions reject with a
@@ -73,6 +58,11 @@ export interface SessionClient extends AsyncDisposable {
    * whatever it is, is `malformed`. Then the authority is not asked.
    */
   validate(token: TokenLike | null | undefined, options?: ValidateOptions): Promise<Validation>;
+  /** Validates a token of whichever tenant of this client: `session.tenantId` says whose it is. */
+  validateAnyTenant(
+    token: TokenLike | null | undefined,
+    options?: Omit<ValidateOptions, "tenantId">,
+  ): Promise<Validation>;
   /** Validates from memory, at once; `undefined` if the authority has to be asked. */
   peek(token: TokenLike | null | undefined, options?: ValidateOptions): Validation | undefined;
   /** Creates a session. A lost call is repeated with the same request id and secret. */
@@ -103,117 +93,89 @@ export interface SessionClient extends AsyncDisposable {
   ready(options?: ReadyOptions): Promise<void>;
   /** Calls `listener` with each revocation this client learns of. Returns the function to stop that. */
   onRevoked(listener: (event: RevocationEvent) => void): () => void;
+  /**
+   * Calls `listener` once when a session ends that this client has found valid: it was revoked,
+   * replaced, or has expired beyond recovery. Returns the function to stop that.
+   */
+  onEnded(listener: (ended: EndedSession) => void): () => void;
+  /**
+   * Returns the calls for one tenant. It opens nothing, so it may be called for each request.
+   * Throws `InvalidArgumentError` for a tenant that this client was not made for.
+   */
+  tenant(tenantId: string): TenantSessions;
   /** Returns the state and counters of this client. */
   status(): ClientStatus;
   /** Reports the last uses, ends the stream and forgets everything. Calling it again does nothing. */
   close(): Promise<void>;
 }
 
+/** The calls of a client for one of its tenants. Listeners hear of that tenant alone. */
+export type TenantSessions = Omit<
+  SessionClient,
+  "tenant" | "validateAnyTenant" | "status" | "close" | typeof Symbol.asyncDispose
+>;
+
 /**
  * Creates a client. It opens nothing before it is used. Throws `InvalidArgumentError` if an
  * option is of the wrong kind or breaks its bound.
  */
 export function createSessionClient(options: SessionClientOptions): SessionClient {
-  return new AuthorityClient(resolveOptions(options));
+  const resolved = resolveOptions(options);
+  return new AuthorityClient(new ClientCore(resolved), resolved.tenantIds);
 }
 
+/** The calls for all tenants of a core, or for one of them. */
 class AuthorityClient implements SessionClient {
-  readonly #options: ResolvedOptions;
-  readonly #transport: Transport;
-  readonly #cache: ValidationCache;
-  readonly #watch: RevocationWatch;
-  readonly #touches: TouchReporter;
-  readonly #refusals: RefusalReporter;
-  readonly #validator: Validator;
-  readonly #mutations: Mutations;
-  readonly #followers: Followers;
-  readonly #unregister: (() => void) | undefined;
-  readonly #revocations: Revocations;
-  readonly #listeners: RevocationListeners;
-  readonly #counters = createValidationCounters();
-  #closing: Promise<void> | undefined;
+  readonly #core: ClientCore;
+  readonly #scope: TenantScope;
 
-  constructor(options: ResolvedOptions) {
-    const { clock, randomness, logger } = options;
-    const onChanges = (changes: Changes): void => {
-      this.#onChanges(changes);
-    };
-    this.#options = options;
-    this.#listeners = new RevocationListeners(logger);
-    this.#transport = options.transport ?? createGrpcTransport(options);
-    this.#cache = new ValidationCache(options.cache);
-    this.#watch = new RevocationWatch({
-      transport: this.#transport,
-      cache: this.#cache,
-      clock,
-      randomness,
-      logger,
-      identity: { ...options, sdkVersion: SDK_VERSION },
-      maxStalenessMs: options.maxStalenessMs,
-      initialStalenessMs: INITIAL_STALENESS_MS,
-      minStalenessMs: STALENESS_MIN_MS,
-      onChanges,
-      onSynced: () => {
-        this.#followers.onSynced();
-      },
-    });
-    const parts = {
-      options,
-      transport: this.#transport,
-      cache: this.#cache,
-      watch: this.#watch,
-      counters: this.#counters,
-      onChanges,
-    };
-    const reporting = {
-      ...parts,
-      clock,
-      tenantId: options.tenantId,
-      flushMs: options.touchFlushMs,
-      deadlineMs: options.deadlineMs,
-    };
-    this.#touches = new TouchReporter({ ...reporting, usesMax: options.touchesMax });
-    this.#refusals = new RefusalReporter(reporting);
-    this.#validator = new Validator({
-      ...parts,
-      touches: this.#touches,
-      refusals: this.#refusals,
-    });
-    const calls = new OwnCalls(parts);
-    this.#mutations = new Mutations(calls);
-    this.#revocations = new Revocations(calls);
-    this.#followers = new Followers({
-      clock,
-      randomness,
-      followersMax: options.followersMax,
-      unprovenMaxMs: options.followUnprovenMaxMs,
-      questions: {
-        recall: (token, minRevision) => this.#validator.recall(token, peekAt(minRevision)),
-        ask: async (token, minRevision) => await this.#validator.answer(token, peekAt(minRevision)),
-        askFollowed: async (followed, minRevision) =>
-          await this.#validator.answerFollowed(followed, minRevision),
-        read: async (sessionId) => await this.get(sessionId),
-      },
-      partitions: () => this.#cache.partitions,
-      boundMs: () => this.#watch.boundMs,
-    });
-    this.#unregister =
-      options.meterProvider && registerMetrics(options.meterProvider, () => this.status());
+  constructor(core: ClientCore, tenantIds: readonly string[]) {
+    this.#core = core;
+    this.#scope = { tenantIds };
+  }
+
+  /** The ground of a call for the only tenant. Throws where there are several. */
+  get #calls(): OwnCalls {
+    return this.#core.callsOf(chooseTenant(this.#scope.tenantIds));
+  }
+
+  get #mutations(): Mutations {
+    return new Mutations(this.#calls);
+  }
+
+  get #revocations(): Revocations {
+    return new Revocations(this.#calls, this.#core.learnedWait);
+  }
+
+  tenant(tenantId: string): TenantSessions {
+    const named = readArgument(tenantId, "tenantId", name);
+    return new AuthorityClient(this.#core, [chooseTenant(this.#scope.tenantIds, named)]);
   }
 
   async validate(
     token: TokenLike | null | undefined,
     options?: ValidateOptions,
   ): Promise<Validation> {
-    if (this.#closing !== undefined) return { kind: "unavailable", reason: "closed" };
-    this.#watch.start();
-    return await this.#validator.validate(token, options);
+    if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
+    this.#core.watch.start();
+    return (await this.#core.validator.answer(token, options, this.#scope)).validation;
+  }
+
+  async validateAnyTenant(
+    token: TokenLike | null | undefined,
+    options?: ValidateOptions,
+  ): Promise<Validation> {
+    if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
+    this.#core.watch.start();
+    const { tenantIds } = this.#scope;
+    const scope = { tenantIds, isAny: tenantIds.length !== 1 };
+    return (await this.#core.validator.answer(token, options, scope)).validation;
   }
 
   peek(token: TokenLike | null | undefined, options?: ValidateOptions): Validation | undefined {
-    if (this.#closing !== undefined) return { kind: "unavailable", reason: "closed" };
-    this.#watch.start();
-    return this.#validator.peek(token, options);
+    if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
+    this.#core.watch.start();
+    return this.#core.validator.recall(token, options, this.#scope)?.validation;
   }
 
   async create(options: CreateOptions): Promise<CreatedSession> {
@@ -256,57 +218,48 @@ class AuthorityClient implements SessionClient {
   }
 
   follow(token: TokenLike | null | undefined): Follow {
-    if (this.#closing === undefined) this.#watch.start();
-    return this.#followers.follow(Token.charactersOf(token) ?? token);
+    const tenantId = chooseTenant(this.#scope.tenantIds);
+    this.#core.watch.start();
+    return this.#core.followers.follow(Token.charactersOf(token) ?? token, tenantId);
   }
 
   async ready(given: ReadyOptions = {}): Promise<void> {
     const options = readOptions(given, READY);
     await this.#open(async () => {
-      await this.#watch.ready(options.signal);
+      await this.#core.watch.ready(options.signal);
     });
   }
 
-  onRevoked(listener: (event: RevocationEvent) => void): () => void {
+  onRevoked(listener: (event: RevocationEvent) => unknown): () => void {
     readArgument(listener, "listener", callable);
-    if (this.#closing === undefined) this.#watch.start();
-    return this.#listeners.add(listener);
+    this.#core.watch.start();
+    return this.#core.revocationListeners.add((event) => {
+      const isMeant = event.tenantId === "" || isServed(this.#scope.tenantIds, event.tenantId);
+      return isMeant ? listener(event) : undefined;
+    });
   }
 
-  status(): ClientStatus {
-    return readStatus(
-      {
-        cache: this.#cache,
-        watch: this.#watch,
-        counters: this.#counters,
-        inFlight: this.#validator.inFlight,
-        followers: this.#followers.count,
-      },
-      instantOf(this.#options.clock),
+  onEnded(listener: (ended: EndedSession) => unknown): () => void {
+    readArgument(listener, "listener", callable);
+    return this.#core.onEnded((ended) =>
+      isServed(this.#scope.tenantIds, ended.session.tenantId) ? listener(ended) : undefined,
     );
   }
 
+  status(): ClientStatus {
+    return this.#core.status();
+  }
+
   async close(): Promise<void> {
-    this.#closing ??= this.#close();
-    await this.#closing;
+    await this.#core.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
 
-  async #close(): Promise<void> {
-    this.#watch.close();
-    this.#followers.close();
-    this.#listeners.clear();
-    this.#unregister?.();
-    await Promise.all([this.#touches.close(), this.#refusals.close()]);
-    this.#transport.close();
-    this.#cache.forgetEverything();
-  }
-
   async #open<T>(call: () => Promise<T>): Promise<T> {
-    if (this.#closing !== undefined) {
+    if (this.#core.isClosed) {
       throw new SessionAuthorityError({
         reason: "closed",
         applied: "no",
@@ -315,16 +268,4 @@ class AuthorityClient implements SessionClient {
     }
     return await call();
   }
-
-  #onChanges(changes: Changes): void {
-    this.#followers.onChanges(changes);
-    for (const event of changes.events) {
-      if (event.kind === "revoked") this.#listeners.tell(event);
-    }
-  }
-}
-
-/** The options of a question that is no use. */
-function peekAt(minRevision: Revision | undefined): ValidateOptions {
-  return { touch: false, ...(minRevision === undefined ? {} : { minRevision }) };
 }

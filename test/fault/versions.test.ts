@@ -77,6 +77,29 @@ describe.skipIf(build === undefined)("two builds of different age", () => {
     expect(await say(acme, token.reveal())).toBe("revoked");
   });
 
+  it("this SDK serves several tenants at an authority that tells no coverage", async () => {
+    const options = {
+      target: authorityOfBefore.address,
+      clientName: "test",
+      credentials: "plaintext",
+    } as const;
+    await using named = sdkOfToday.createSessionClient({
+      ...options,
+      tenantIds: ["acme", "globex"],
+    });
+    await using all = sdkOfToday.createSessionClient({ ...options, tenantIds: "*" });
+    const token = (await named.tenant("globex").create({ subject: "ada" })).token.reveal();
+    await all.ready();
+
+    await warm(named.tenant("globex"), token);
+    expect(await say(all.tenant("globex"), token)).toBe("valid");
+    expect(all.status()).toMatchObject({ entries: 0, coveredTenants: 0 });
+    expect(await all.validateAnyTenant(token)).toEqual({
+      kind: "unavailable",
+      reason: "invalid-field",
+    });
+  });
+
   it("replicas of both serve one Redis, each what the other one wrote", async () => {
     const redisUrl = inject("redisUrl");
     const namespace = freshNamespace();

@@ -192,6 +192,7 @@ export function parseAnswer(words: Words, asked: Session, cast: Cast): Validatio
     maxStalenessMs: words.time("grants") ?? L_MS,
     tokenFamily: isValid && hasFamily ? inPartition(family, asked) : undefined,
     superseded,
+    recoverableForMs: words.time("recoverable-for"),
   });
   words.end();
   return answer;

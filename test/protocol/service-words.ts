@@ -72,7 +72,7 @@ export class CallLog {
 
   #showQuestion({ call, options }: Question): string {
     const family = call.followed === undefined ? "" : showFamily(call.followed);
-    const asks = `asks about ${this.#cast.nameOf(sessionIdOf(call))}${family}`;
+    const asks = `asks about ${this.#cast.nameOf(sessionIdOf(call))}${family}${showTenant(call)}`;
     const min = call.minRevision === undefined ? "" : ` at ${showPlace(call.minRevision)}`;
     const use = call.touch ? "a use" : "no use";
     return `${asks}${min}, ${use}, within ${showTime(options.deadlineMs)}`;
@@ -128,6 +128,11 @@ function showFrom(position: readonly Revision[]): string {
 // A made-up token says its session's id behind its prefix.
 function sessionIdOf({ followed, token }: Question["call"]): string {
   return followed?.sessionId ?? token.slice(4, 28);
+}
+
+function showTenant({ tenantId }: Question["call"]): string {
+  if (tenantId === "acme") return "";
+  return ` for ${tenantId === "" ? "any tenant" : tenantId}`;
 }
 
 function showFamily({ tokenFamily }: FollowedSession): string {

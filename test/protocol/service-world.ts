@@ -1,5 +1,5 @@
 import type { FailureReason } from "#client/base/errors.js";
-import type { WatchMessage } from "#client/base/event.js";
+import type { Tenants, WatchMessage } from "#client/base/event.js";
 import type { ValidationOutcome } from "#client/base/session.js";
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
 import type { ValidateOptions } from "#client/validating/validate-options.js";
@@ -59,6 +59,7 @@ export class ServiceWorld {
     "answer-read": (words) => this.#answerRead(words),
     "answer-reports": (words) => this.#answerReports(words),
     follow: (words) => this.#follow(words),
+    listen: (words) => this.#listen(words),
   };
 
   /** The words are those of the page's first directive, `service`. */
@@ -66,11 +67,12 @@ export class ServiceWorld {
     const fraction = Number(words.option("random") ?? "0.5");
     this.#isSyncedByHand = words.option("syncs") === "by-hand";
     const boundMs = words.time("bound");
+    const tenantIds = tenantsOf(words, "tenants") ?? ["acme"];
     words.end();
     if (this.#isSyncedByHand) this.#transport.syncAt = undefined;
     this.#client = createSessionClient({
       target: "",
-      tenantId: "acme",
+      tenantIds,
       clientName: "page",
       clock: this.#clock,
       transport: this.#transport,
@@ -126,7 +128,8 @@ export class ServiceWorld {
     const caller = words.next("the caller");
     const token = words.has("garbage") ? "garbage" : this.#tokenOf(words);
     const options = optionsOf(words);
-    this.#client.validate(token, options).then(
+    const method = words.has("any-tenant") ? "validateAnyTenant" : "validate";
+    this.#client[method](token, options).then(
       (answer) => this.#told.push(`${caller}: ${showValidation(answer)}`),
       () => this.#told.push(`${caller}: threw`),
     );
@@ -154,8 +157,9 @@ export class ServiceWorld {
   #answerSync(words: Words, body: readonly string[]): Output {
     const events = body.map((line) => parseEvent(new Words(line), this.#cast));
     const deploymentId = words.option("deployment") ?? "d";
+    const coverage = tenantsOf(words, "covers");
     const answer = parseSync(words, events);
-    this.#calls.takeSync().reply.resolve({ ...answer, deploymentId });
+    this.#calls.takeSync().reply.resolve({ ...answer, deploymentId, coverage });
     return [];
   }
 
@@ -166,8 +170,9 @@ export class ServiceWorld {
 
   #open(words: Words): Output {
     const deploymentId = words.option("deployment") ?? "d";
+    const coverage = tenantsOf(words, "covers");
     const position = parsePositions(words.rest());
-    return this.#say({ kind: "opened", position, deploymentId, maxStalenessMs: 3_000 });
+    return this.#say({ kind: "opened", position, deploymentId, coverage, maxStalenessMs: 3_000 });
   }
 
   #batch(words: Words, body: readonly string[]): Output {
@@ -226,9 +231,19 @@ export class ServiceWorld {
     return [];
   }
 
+  #listen(words: Words): Output {
+    const name = words.next("the listener");
+    this.#client.onEnded(({ session, cause }) => {
+      this.#told.push(`${name}: ${this.#cast.nameOf(session.sessionId)} has ended: ${cause}`);
+    });
+    return [];
+  }
+
   #follow(words: Words): Output {
     const name = words.next("the follower");
-    const { signal } = this.#client.follow(this.#tokenOf(words));
+    const { signal } = this.#client
+      .tenant(words.option("tenant") ?? "acme")
+      .follow(this.#tokenOf(words));
     signal.addEventListener("abort", () => {
       // The contract of `Follow`: the reason is the answer that says why.
       this.#told.push(`${name}: ends: ${showValidation(signal.reason as Validation)}`);
@@ -237,11 +252,18 @@ export class ServiceWorld {
   }
 }
 
+function tenantsOf(words: Words, key: string): Tenants | undefined {
+  const given = words.option(key);
+  return given === "*" ? given : given?.split(",");
+}
+
 function optionsOf(words: Words): ValidateOptions {
   const minAal = words.count("min-aal");
   const ipAddress = words.option("ip");
   const minRevision = words.revision("min");
+  const tenantId = words.option("tenant");
   return {
+    ...(tenantId === undefined ? {} : { tenantId }),
     touch: !words.has("peek"),
     ...(minRevision === undefined ? {} : { minRevision }),
     ...(ipAddress === undefined ? {} : { binding: { ipAddress } }),

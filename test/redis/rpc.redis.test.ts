@@ -30,6 +30,7 @@ await import("../rpc/read-sessions.test.js");
 await import("../rpc/update-session.test.js");
 await import("../rpc/rotate-session.test.js");
 await import("../rpc/revoke-sessions.test.js");
+await import("../rpc/many-tenants.test.js");
 await import("../rpc/stats.test.js");
 await import("../rpc/idempotency.test.js");
 await import("../rpc/bind-subject.test.js");

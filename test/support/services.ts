@@ -2,6 +2,7 @@ import {
   createSessionClient,
   type SessionClient,
   type SessionClientOptions,
+  type TenantSessions,
 } from "@coatcheck/client";
 
 import { eventually } from "./eventually.js";
@@ -21,7 +22,7 @@ export function createService(
 }
 
 /** Validates until the answer comes from memory, which is when it was kept. */
-export async function warm(service: SessionClient, token: string): Promise<void> {
+export async function warm(service: TenantSessions, token: string): Promise<void> {
   await eventually(async () => {
     const answer = await service.validate(token);
     return answer.kind === "valid" && answer.source === "cache";
@@ -34,7 +35,7 @@ export async function warm(service: SessionClient, token: string): Promise<void>
  * short and never too long. A peek never asks the authority.
  */
 export async function msUntilDropped(
-  service: SessionClient,
+  service: TenantSessions,
   token: string,
   sinceMs: number,
 ): Promise<number> {
@@ -52,7 +53,7 @@ export async function msUntilDropped(
 }
 
 /** A one-word summary of an answer, for assertions that read well. */
-export async function say(service: SessionClient, token: string): Promise<string> {
+export async function say(service: TenantSessions, token: string): Promise<string> {
   const answer = await service.validate(token);
   return answer.kind === "invalid" ? answer.outcome : answer.kind;
 }

@@ -1,3 +1,6 @@
+/** The longest delay of a timer, in ms: Node runs one with a longer delay at once. */
+export const TIMER_MAX_MS = 2 ** 31 - 1;
+
 /** A pending timer. Cancelling twice, or after it ran, does nothing. */
 export interface Timer {
   cancel(): void;

@@ -41,6 +41,9 @@ export interface Reset {
   readonly reason: ResetReason;
 }
 
+/** Tenants by their ids, or `"*"` for all. */
+export type Tenants = "*" | readonly string[];
+
 /** One message of the stream. Nothing in it proves that a cache is up to date. */
 export type WatchMessage =
   | {
@@ -48,6 +51,8 @@ export type WatchMessage =
       readonly position: readonly Revision[];
       readonly deploymentId: string;
       readonly maxStalenessMs: number;
+      /** The tenants whose events the stream brings; undefined if the authority did not say. */
+      readonly coverage?: Tenants | undefined;
     }
   | {
       readonly kind: "batch";
@@ -68,4 +73,6 @@ export interface SyncReply {
   /** The staleness bound L that this answer grants, in ms. */
   readonly maxStalenessMs: number;
   readonly deploymentId: string;
+  /** The tenants whose events it brings; undefined if the authority did not say. */
+  readonly coverage?: Tenants | undefined;
 }

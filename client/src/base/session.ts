@@ -122,5 +122,7 @@ export interface ValidationReply {
   readonly maxStalenessMs: number;
   /** The token family that a valid token is of; undefined where the authority does not know it. */
   readonly tokenFamily: Revision | undefined;
+  /** The time for which a followed session that has idled out can be recovered, in ms. */
+  readonly recoverableForMs?: number | undefined;
   readonly ended: SessionEnd | undefined;
 }

@@ -34,14 +34,15 @@ export interface Entry {
  * The cached answers, by session id, and indexed by subject and partition. Their number is
  * bounded: the least recently used entry is dropped first.
  */
-export class EntryTable {
-  readonly #entries: BoundedMap<string, Entry>;
+export class EntryTable<Item extends Pick<Entry, "facts"> = Entry> {
+  readonly #entries: BoundedMap<string, Item>;
   readonly #bySubject = new Map<string, Set<string>>();
   readonly #byPartition = new Map<string, Set<string>>();
 
-  constructor(capacity: number) {
+  constructor(capacity: number, onEvict?: (entry: Item) => void) {
     this.#entries = new BoundedMap(capacity, (entry) => {
       this.#unindex(entry);
+      onEvict?.(entry);
     });
   }
 
@@ -49,23 +50,23 @@ export class EntryTable {
     return this.#entries.size;
   }
 
-  get(sessionId: string): Entry | undefined {
+  get(sessionId: string): Item | undefined {
     return this.#entries.get(sessionId);
   }
 
   /** Keeps an entry that was just used from being the next to go. */
-  use(entry: Entry): void {
+  use(entry: Item): void {
     this.#entries.refresh(entry.facts.session.sessionId, entry);
   }
 
-  put(entry: Entry): void {
+  put(entry: Item): void {
     const { session } = entry.facts;
     this.#index(entry);
     this.#entries.set(session.sessionId, entry);
   }
 
   /** Drops the entry of a session, and returns it. */
-  drop(sessionId: string): Entry | undefined {
+  drop(sessionId: string): Item | undefined {
     const entry = this.#entries.get(sessionId);
     if (entry === undefined) return undefined;
     this.#entries.delete(sessionId);
@@ -74,17 +75,17 @@ export class EntryTable {
   }
 
   /** Copies the list of a subject's entries, so that some may be dropped on the way. */
-  ofSubject(tenantId: string, subject: string): readonly Entry[] {
+  ofSubject(tenantId: string, subject: string): readonly Item[] {
     return this.#lookUp(this.#bySubject.get(subjectKey(tenantId, subject)));
   }
 
   /** Copies the list of a partition's entries, so that some may be dropped on the way. */
-  ofPartition(partition: number): readonly Entry[] {
+  ofPartition(partition: number): readonly Item[] {
     return this.#lookUp(this.#byPartition.get(String(partition)));
   }
 
   /** Iterates over all entries, for inspection. */
-  values(): IterableIterator<Entry> {
+  values(): IterableIterator<Item> {
     return this.#entries.values();
   }
 
@@ -94,8 +95,8 @@ export class EntryTable {
     this.#byPartition.clear();
   }
 
-  #lookUp(ids: ReadonlySet<string> | undefined): readonly Entry[] {
-    const found: Entry[] = [];
+  #lookUp(ids: ReadonlySet<string> | undefined): readonly Item[] {
+    const found: Item[] = [];
     for (const id of ids ?? []) {
       const entry = this.#entries.get(id);
       if (entry !== undefined) found.push(entry);
@@ -103,13 +104,13 @@ export class EntryTable {
     return found;
   }
 
-  #index(entry: Entry): void {
+  #index(entry: Item): void {
     const { sessionId, tenantId, subject } = entry.facts.session;
     add(this.#bySubject, subjectKey(tenantId, subject), sessionId);
     add(this.#byPartition, String(partitionOf(sessionId)), sessionId);
   }
 
-  #unindex(entry: Entry): void {
+  #unindex(entry: Item): void {
     const { sessionId, tenantId, subject } = entry.facts.session;
     remove(this.#bySubject, subjectKey(tenantId, subject), sessionId);
     remove(this.#byPartition, String(partitionOf(sessionId)), sessionId);

@@ -40,7 +40,8 @@ export class EventApplier {
     if (event.kind === "changed") return this.#applyChange(event);
     if (event.target.kind === "session") {
       const { sessionId } = event.target;
-      const isNews = this.#known.bury(sessionId, { revision: event.revision, end: endOf(event) });
+      const { revision, tenantId } = event;
+      const isNews = this.#known.bury(sessionId, { revision, tenantId, end: endOf(event) });
       this.#noteLateAccept(this.#entries.drop(sessionId), event);
       return isNews;
     }
@@ -85,7 +86,8 @@ export class EventApplier {
   }
 }
 
-function endOf(event: RevocationEvent): SessionEnd {
+/** Reads the end that an event tells. */
+export function endOf(event: RevocationEvent): SessionEnd {
   return {
     reason: event.reason,
     atMs: event.revokedAtMs,

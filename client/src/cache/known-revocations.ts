@@ -8,6 +8,8 @@ import { type Cut, Cutoffs } from "./cutoffs.js";
 interface Tombstone {
   readonly revision: Revision;
   readonly end: SessionEnd;
+  /** Empty if the event named none. */
+  readonly tenantId: string;
 }
 
 /** The bounds of what is remembered. Each is a number of records. */
@@ -55,6 +57,7 @@ export class KnownRevocations {
     this.#tombstones.set(sessionId, {
       revision: laterRevision(known?.revision, tombstone.revision),
       end: known?.end ?? tombstone.end,
+      tenantId: known?.tenantId ?? tombstone.tenantId,
     });
     return known === undefined;
   }

@@ -79,7 +79,7 @@ export class MutationApplier {
 }
 
 function toEvent(mutation: Extract<OwnMutation, { kind: "revoked" }>): RevocationEvent {
-  const { sessionId, revision, end } = mutation;
+  const { sessionId, revision, end, tenantId = "" } = mutation;
   return {
     revision,
     eventId: "",
@@ -87,7 +87,7 @@ function toEvent(mutation: Extract<OwnMutation, { kind: "revoked" }>): Revocatio
     trigger: undefined,
     target: { kind: "session", sessionId },
     cutoff: undefined,
-    tenantId: "",
+    tenantId,
     reason: end.reason,
     initiatingEntity: end.initiatingEntity,
     revokedAtMs: end.atMs,

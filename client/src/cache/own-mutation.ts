@@ -13,6 +13,8 @@ export type OwnMutation =
       readonly sessionId: string;
       readonly revision: Revision;
       readonly end: SessionEnd;
+      /** The tenant that the call was for. */
+      readonly tenantId?: string;
     }
   | { readonly kind: "changed"; readonly sessionId: string; readonly revision: Revision }
   /** The call may have changed the session, or not: what is cached may be out of date. */

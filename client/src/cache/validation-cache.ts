@@ -47,6 +47,7 @@ import {
   factsOf,
   isBehind,
   isBelow,
+  type AskedToken,
   type FillRefusal,
   type Hit,
   type Question,
@@ -55,14 +56,6 @@ import {
 
 /** The greatest age of an answer without a lease: the usual L, in ms. */
 const UNGRANTED_BOUND_MS = 3_000;
-
-/** A token that memory is asked about. */
-interface AskedToken {
-  readonly sessionId: string;
-  readonly digest: string;
-  /** The least revision that the answer must have. */
-  readonly minRevision?: Revision | undefined;
-}
 
 /** The bounds of the cache. Each `…Max` is a number of records. */
 export interface CacheLimits {
@@ -130,11 +123,7 @@ export class ValidationCache {
     return this.#lastHeardAt;
   }
 
-  /**
-   * Iterates over all entries.
-   *
-   * @internal The tests of the protocol compare what is kept with what may be.
-   */
+  /** Iterates over all entries. */
   entries(): IterableIterator<Entry> {
     return this.#entries.values();
   }
@@ -183,6 +172,11 @@ export class ValidationCache {
     if (age > token.staleMaxMs) return undefined;
     this.#use(entry, now);
     return { entry, ageMs: age };
+  }
+
+  /** Finds the tenant of a session with a tombstone; empty if its event named none. */
+  tenantOfEnded(sessionId: string): string {
+    return this.#known.tombstoneOf(sessionId)?.tenantId ?? "";
   }
 
   /** Starts a validation that is sent at `now`. */

@@ -3,6 +3,14 @@ import { compareRevisions, partitionOf, type Revision } from "../base/revision.j
 import type { SessionEnd, ValidationOutcome, ValidationReply } from "../base/session.js";
 import type { Entry, Facts } from "./entry-table.js";
 
+/** A token that memory is asked about. */
+export interface AskedToken {
+  readonly sessionId: string;
+  readonly digest: string;
+  /** The least revision that the answer must have. */
+  readonly minRevision?: Revision | undefined;
+}
+
 /** A validation on its way. */
 export interface Question {
   readonly sessionId: string;

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from "../base/clock.js";
+import { TIMER_MAX_MS, type Clock, type Timer } from "../base/clock.js";
 import type { RevocationEvent } from "../base/event.js";
 import { ageMs, instantOf, type Instant } from "../base/instant.js";
 import type { Randomness } from "../base/random.js";
@@ -36,18 +36,20 @@ interface FollowersOptions {
   partitions(): readonly Pick<PartitionState, "applied" | "lease">[];
   /** Returns the staleness bound as it is known now, in ms. */
   boundMs(): number;
+  /** True if the events of a tenant arrive. Followers of any other ask once in the bound. */
+  isCovered(tenantId: string): boolean;
 }
 
 /** The time until a session is read again that no answer told a time left of, in ms. */
 const READ_AGAIN_MS = 60_000;
-/** The longest delay of a timer, in ms: Node runs one with a longer delay at once. */
-const TIMER_MAX_MS = 2 ** 31 - 1;
 
 /** One connection's interest in a session. */
 interface Follower extends FollowerState {
   readonly controller: AbortController;
   readonly backoff: Backoff;
   timer: Timer | undefined;
+  /** True while the timer is that of a reset. Resets that keep coming do not put it off. */
+  isAfterReset: boolean;
   session: Session | undefined;
   /** The authority's time at an instant of ours, as the last answer with a time left tells it. */
   authorityTime: { readonly ms: number; readonly at: Instant } | undefined;
@@ -95,7 +97,7 @@ export class Followers {
   }
 
   /** Starts following. A token that cannot be valid aborts at once. */
-  follow(given: unknown): Follow {
+  follow(given: unknown, tenantId: string): Follow {
     const controller = new AbortController();
     const token = Token.charactersOf(given) ?? "";
     const sessionId = sessionIdOf(token);
@@ -110,11 +112,13 @@ export class Followers {
       return { signal: controller.signal, close: () => undefined };
     }
     const follower: Follower = {
+      tenantId,
       token: new Token(token),
       sessionId,
       controller,
       backoff: new Backoff(this.#options.randomness),
       timer: undefined,
+      isAfterReset: false,
       session: undefined,
       authorityTime: undefined,
       tokenFamily: undefined,
@@ -193,13 +197,16 @@ export class Followers {
       follower.minRevision = this.#options.partitions()[partition]?.applied;
       // If the token was rotated since, the trigger of the rotation was missed.
       follower.rotation = "none";
-      this.#checkIn(follower, randomness.fraction() * boundMs);
+      if (!follower.isAfterReset) this.#checkIn(follower, randomness.fraction() * boundMs);
+      follower.isAfterReset = true;
     }
   }
 
   #checkIn(follower: Follower, delayMs: number): void {
     follower.timer?.cancel();
+    follower.isAfterReset = false;
     follower.timer = this.#options.clock.setTimer(Math.min(delayMs, TIMER_MAX_MS), () => {
+      follower.isAfterReset = false;
       this.#check(follower);
     });
   }
@@ -258,7 +265,10 @@ export class Followers {
     follower.backoff.reset();
     // The authority says if it expired: its clock decides, and uses elsewhere count.
     const leftMs = this.#leftMs(session, grounds, follower.authorityTime);
-    this.#checkIn(follower, Math.max(leftMs, this.#options.boundMs()));
+    // Syncs may be refused for another tenant's sake: then there is no position, and no event comes.
+    const { applied } = this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
+    const quietMs = applied && this.#options.isCovered(follower.tenantId) ? leftMs : 0;
+    this.#checkIn(follower, Math.max(quietMs, this.#options.boundMs()));
   }
 
   /**
@@ -327,7 +337,7 @@ function outdate(follower: Follower): void {
 }
 
 /** True if an event of many sessions may have ended this one; also if it is not known yet. */
-function mayConcern(event: RevocationEvent, session: Session | undefined): boolean {
+export function mayConcern(event: RevocationEvent, session: Session | undefined): boolean {
   if (session === undefined || event.target.kind === "all") return true;
   if (event.tenantId !== session.tenantId) return false;
   return event.target.kind !== "subject" || event.target.subject === session.subject;

@@ -8,18 +8,19 @@ import type { Validation } from "../validating/validation.js";
 
 /** The ways to ask about a session. None of them counts as a use. */
 export interface Questions {
-  /** Answers a token from memory, at least that new; undefined if the authority has to be asked. */
-  recall(token: Token, minRevision: Revision | undefined): Answered | undefined;
+  /** Answers a follower's token from memory; undefined if the authority has to be asked. */
+  recall(follower: FollowerState): Answered | undefined;
   /** Asks the authority about a token. */
-  ask(token: Token, minRevision: Revision | undefined): Promise<Answered>;
+  ask(follower: FollowerState): Promise<Answered>;
   /** Asks the authority about a session and its token family. */
   askFollowed(followed: Followed, minRevision: Revision | undefined): Promise<Answered>;
   /** Reads a session by its id. */
-  read(sessionId: string): Promise<Session>;
+  read(follower: FollowerState): Promise<Session>;
 }
 
 /** The knowledge of one follower that a question is made of. */
 export interface FollowerState {
+  readonly tenantId: string;
   readonly token: Token;
   readonly sessionId: string;
   /** The session as it was last shown; undefined before the first answer. */
@@ -51,8 +52,8 @@ export class SessionCheck {
 
   /** Asks once. Rejects for nothing that a caller could expect. */
   async run(follower: FollowerState): Promise<Answered> {
-    const { token, session, tokenFamily, minRevision } = follower;
-    const known = this.#questions.recall(token, minRevision);
+    const { session, tokenFamily, minRevision } = follower;
+    const known = this.#questions.recall(follower);
     if (known !== undefined) return known;
     if (session === undefined || tokenFamily === undefined) return await this.#byToken(follower);
     const answer = await this.#questions.askFollowed({ session, tokenFamily }, minRevision);
@@ -64,7 +65,7 @@ export class SessionCheck {
   }
 
   async #byToken(follower: FollowerState): Promise<Answered> {
-    const answer = await this.#questions.ask(follower.token, follower.minRevision);
+    const answer = await this.#questions.ask(follower);
     const { validation } = answer;
     // A token that was valid and is not found any more was retired long ago, or its session is gone.
     const mayBeRetired =
@@ -73,10 +74,10 @@ export class SessionCheck {
     return { validation: await this.#read(follower, validation) };
   }
 
-  async #read({ sessionId }: FollowerState, answer: Validation): Promise<Validation> {
+  async #read(follower: FollowerState, answer: Validation): Promise<Validation> {
     if (!this.#mayRead) return { kind: "unavailable", reason: "caller-not-allowed" };
     try {
-      const session = await this.#questions.read(sessionId);
+      const session = await this.#questions.read(follower);
       if (session.state !== "active") return answer;
       return {
         kind: "valid",

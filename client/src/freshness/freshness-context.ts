@@ -1,5 +1,6 @@
 import type { Clock } from "../base/clock.js";
 import type { SessionAuthorityError } from "../base/errors.js";
+import type { SyncReply } from "../base/event.js";
 import type { Logger } from "../base/logger.js";
 import type { Randomness } from "../base/random.js";
 import type { Changes } from "../cache/log-follower.js";
@@ -16,6 +17,9 @@ export interface FreshnessCounters {
   resets: Record<string, number>;
 }
 
+/** The log that a stream or a Sync tells of, and the tenants that it covers. */
+export type Source = Pick<SyncReply, "deploymentId" | "coverage">;
+
 /** The parts and functions that the Sync loop and the stream loop share. */
 export interface FreshnessContext {
   readonly transport: Transport;
@@ -31,8 +35,8 @@ export interface FreshnessContext {
   boundMs(): number;
   /** Learns the bound of the deployment. */
   learnBound(maxStalenessMs: number): void;
-  /** Returns false, and starts over, if the deployment is not the one the position comes from. */
-  meetDeployment(deploymentId: string): boolean;
+  /** Returns false, and starts over, if deployment or tenants are not those of the position. */
+  meetSource(source: Source): boolean;
   /** Starts over, because the authority does not accept the position. */
   startOver(cause: string): void;
   /** Hands the changes to followers and listeners. */

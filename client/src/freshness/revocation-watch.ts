@@ -7,15 +7,16 @@ import { PARTITION_COUNT } from "../base/revision.js";
 import type { Changes } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { Transport, WatchCall } from "../transport/transport.js";
+import { Coverage } from "./coverage.js";
 import { FailureReport, type NotedFailure } from "./failure-report.js";
-import type { FreshnessContext, FreshnessCounters } from "./freshness-context.js";
+import type { FreshnessContext, FreshnessCounters, Source } from "./freshness-context.js";
 import { cacheFreshness, type Freshness } from "./freshness.js";
 import { StreamLoop } from "./stream-loop.js";
 import { SyncLoop, type StaleReport } from "./sync-loop.js";
 
 /** The names of this client, as operators see them. */
 interface WatchIdentity {
-  readonly tenantId: string;
+  readonly tenantIds: readonly string[];
   readonly clientName: string;
   readonly instanceId: string;
   readonly sdkVersion: string;
@@ -55,6 +56,7 @@ export class RevocationWatch {
     streamsEnded: 0,
     resets: {},
   };
+  readonly coverage: Coverage;
   readonly #options: RevocationWatchOptions;
   readonly #sync: SyncLoop;
   readonly #stream: StreamLoop;
@@ -69,6 +71,7 @@ export class RevocationWatch {
 
   constructor(options: RevocationWatchOptions) {
     this.#options = options;
+    this.coverage = new Coverage(options.identity.tenantIds);
     this.#boundMs = Math.min(options.initialStalenessMs, options.maxStalenessMs);
     this.#failures = new FailureReport(options.clock, options.logger);
     const context = this.#context();
@@ -223,7 +226,8 @@ export class RevocationWatch {
         const knownMs = Math.min(maxStalenessMs, this.#options.maxStalenessMs);
         this.#boundMs = Math.max(knownMs, minStalenessMs);
       },
-      meetDeployment: (deploymentId) => this.#meetDeployment(deploymentId),
+      meetSource: (source) =>
+        this.#meetDeployment(source.deploymentId) && this.#meetCoverage(source),
       startOver: (cause) => {
         this.#startOver(cause);
       },
@@ -234,11 +238,11 @@ export class RevocationWatch {
   }
 
   #watchCall(): WatchCall {
-    const { tenantId, clientName, instanceId, sdkVersion } = this.#options.identity;
+    const { tenantIds, clientName, instanceId, sdkVersion } = this.#options.identity;
     const position = this.#options.cache.position();
     return {
       position,
-      tenantIds: [tenantId],
+      tenantIds,
       deploymentId: position.length === 0 ? "" : this.#deploymentId,
       clientName,
       instanceId,
@@ -255,10 +259,17 @@ export class RevocationWatch {
     return false;
   }
 
-  /** Forgets everything: positions of another deployment compare with nothing known here. */
+  #meetCoverage({ coverage }: Source): boolean {
+    if (this.coverage.meet(coverage)) return true;
+    this.#startOver("the tenants that are covered have changed");
+    return false;
+  }
+
+  /** Forgets everything: the position says nothing of another deployment, or of other tenants. */
   #startOver(cause: string): void {
     this.#options.logger?.warn("revocation positions dropped, starting over", { cause });
     this.#deploymentId = "";
+    this.coverage.forget();
     this.#options.cache.forgetEverything();
     this.#sync.restart();
     this.#stream.restart();

@@ -96,7 +96,7 @@ export class StreamLoop {
   #onMessage(attempt: Attempt, message: WatchMessage): void {
     const { cache, clock, randomness } = this.#context;
     if (message.kind === "opened") {
-      if (!this.#context.meetDeployment(message.deploymentId)) return;
+      if (!this.#context.meetSource(message)) return;
       attempt.phase = { state: "open", openedAtMs: clock.monotonicMs() };
       this.#context.counters.streamsOpened += 1;
       this.#context.failures.answered("stream");

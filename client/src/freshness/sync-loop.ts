@@ -118,7 +118,7 @@ export class SyncLoop {
 
   #apply(question: SyncQuestion, reply: SyncReply): void {
     const { cache, clock } = this.#context;
-    if (!this.#context.meetDeployment(reply.deploymentId)) return;
+    if (!this.#context.meetSource(reply)) return;
     this.#context.failures.answered("sync");
     const before = cache.position();
     const { changes, hasMore } = cache.applySync(question, reply, instantOf(clock));

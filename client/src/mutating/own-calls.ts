@@ -8,9 +8,12 @@ import type { CallOptions, GetCall, Transport } from "../transport/transport.js"
 import type { RequestOptions } from "./mutation-options.js";
 import { ownerAsked, type OwnerCondition } from "./owner.js";
 
+/** The options of the client, and the one tenant that the calls are for. */
+type TenantOptions = ResolvedOptions & { readonly tenantId: string };
+
 /** The parts of a client that its own calls need. */
 interface OwnCallParts {
-  readonly options: ResolvedOptions;
+  readonly options: TenantOptions;
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly watch: RevocationWatch;
@@ -23,7 +26,7 @@ interface OwnCallParts {
  * again, stream or no stream.
  */
 export class OwnCalls {
-  readonly options: ResolvedOptions;
+  readonly options: TenantOptions;
   readonly transport: Transport;
   readonly watch: RevocationWatch;
   readonly #cache: ValidationCache;
@@ -39,7 +42,11 @@ export class OwnCalls {
 
   /** Tells the cache what a call changed. */
   apply(mutations: readonly OwnMutation[]): void {
-    for (const mutation of mutations) this.#onChanges(this.#cache.ownMutation(mutation));
+    const { tenantId } = this.options;
+    for (const mutation of mutations) {
+      const own = mutation.kind === "revoked" ? { ...mutation, tenantId } : mutation;
+      this.#onChanges(this.#cache.ownMutation(own));
+    }
   }
 
   /** Waits for a call. If its effect is unknown, the cache is told that it may have had one. */

@@ -20,14 +20,20 @@ import { readScope, readSubject, readTarget } from "./read-arguments.js";
  */
 const REPLACED_PRIMARY_MS = 5_000;
 
+/** The knowledge that the revocations of all tenants of a client share. */
+export interface LearnedWait {
+  /** The longest time after a revocation in which a cache could accept, as the authority told it. */
+  effectiveWithinMs: number;
+}
+
 /** The calls that end sessions. */
 export class Revocations {
   readonly #calls: OwnCalls;
-  /** The longest time after a revocation in which a cache could accept, as the authority told it. */
-  #effectiveWithinMs = 0;
+  readonly #learned: LearnedWait;
 
-  constructor(calls: OwnCalls) {
+  constructor(calls: OwnCalls, learned: LearnedWait) {
     this.#calls = calls;
+    this.#learned = learned;
   }
 
   async revoke(target: RevokeTarget, given: RevokeOptions): Promise<Revocation> {
@@ -93,7 +99,7 @@ export class Revocations {
     const { effectiveWithinMs: leftMs } = reply;
     if (leftMs > 0 && Number.isFinite(leftMs)) {
       const withinMs = clock.monotonicMs() - sentMs + leftMs;
-      this.#effectiveWithinMs = Math.max(withinMs, this.#effectiveWithinMs);
+      this.#learned.effectiveWithinMs = Math.max(withinMs, this.#learned.effectiveWithinMs);
     }
     return reply;
   }
@@ -102,7 +108,7 @@ export class Revocations {
     if (options.propagation !== "everywhere") return this.#calls.callOptions(options);
     // Room for an authority that waits until no lease can hold, and no replaced primary answers.
     const boundMs = 2 * this.#calls.watch.boundMs + REPLACED_PRIMARY_MS;
-    return this.#calls.callOptions(options, Math.max(boundMs, this.#effectiveWithinMs));
+    return this.#calls.callOptions(options, Math.max(boundMs, this.#learned.effectiveWithinMs));
   }
 
   #words(options: RevokeOptions): RevocationWords {

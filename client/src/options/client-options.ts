@@ -1,6 +1,8 @@
 import type { MeterProvider } from "@opentelemetry/api";
 
 import { systemClock, type Clock } from "../base/clock.js";
+import type { Tenants } from "../base/event.js";
+import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Logger } from "../base/logger.js";
 import { systemRandomness, type Randomness } from "../base/random.js";
 import type { CacheLimits } from "../cache/validation-cache.js";
@@ -42,8 +44,13 @@ export interface SessionClientOptions {
    * @default none: the client certificate says who calls
    */
   readonly serviceKey?: ServiceKey;
-  /** The tenant whose sessions this service validates, 1 to 128 bytes. */
-  readonly tenantId: string;
+  /** The tenant whose sessions this service validates, 1 to 128 bytes. Give it or `tenantIds`. */
+  readonly tenantId?: string;
+  /**
+   * The tenants of a service that has several: 1 to 64, or `"*"` for all that the authority
+   * lets this caller see. They share one stream, one Sync and the bounds of memory.
+   */
+  readonly tenantIds?: Tenants;
   /** The name of this service, for operators, 1 to 128 bytes. */
   readonly clientName: string;
   /**
@@ -114,7 +121,8 @@ export interface ResolvedOptions {
   readonly watchTarget: string;
   readonly credentials: ClientCredentials;
   readonly serviceKey: ServiceKey | undefined;
-  readonly tenantId: string;
+  /** The tenants as requests name them: none means all that the caller may see. */
+  readonly tenantIds: readonly string[];
   readonly clientName: string;
   readonly instanceId: string;
   readonly deadlineMs: number;
@@ -122,6 +130,7 @@ export interface ResolvedOptions {
   readonly followUnprovenMaxMs: number;
   readonly inFlightMax: number;
   readonly followersMax: number;
+  readonly awaitedEndsMax: number;
   readonly touchesMax: number;
   readonly maxStalenessMs: number;
   readonly cache: CacheLimits;
@@ -139,6 +148,8 @@ export const INITIAL_STALENESS_MS = 3_000;
 const CUTOFFS_MAX = 10_000;
 const OWN_MUTATIONS_MAX = 10_000;
 const FOLLOWERS_MAX = 100_000;
+/** The sessions whose ends are awaited, unless the cache is larger: each takes what an entry does. */
+const AWAITED_ENDS_MAX = 100_000;
 const TOUCHES_MAX = 100_000;
 
 /** Fills in the defaults and checks every bound, once. Throws `InvalidArgumentError`. */
@@ -156,7 +167,7 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
     watchTarget: options.watchTarget ?? options.target,
     credentials: options.credentials ?? {},
     serviceKey: options.serviceKey,
-    tenantId: CLIENT.tenantId(options.tenantId, "tenantId"),
+    tenantIds: tenantIdsOf(options),
     clientName: CLIENT.clientName(options.clientName, "clientName"),
     instanceId: CLIENT.instanceId(options.instanceId ?? randomness.requestId(), "instanceId"),
     deadlineMs: options.deadlineMs ?? 1_000,
@@ -164,6 +175,7 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
     followUnprovenMaxMs: options.followUnprovenMaxMs ?? 30_000,
     inFlightMax: options.inFlightMax ?? 10_000,
     followersMax: FOLLOWERS_MAX,
+    awaitedEndsMax: Math.max(entriesMax, AWAITED_ENDS_MAX),
     touchesMax: TOUCHES_MAX,
     maxStalenessMs,
     cache: {
@@ -180,6 +192,14 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
     randomness,
     transport: options.transport,
   };
+}
+
+function tenantIdsOf({ tenantId, tenantIds }: SessionClientOptions): readonly string[] {
+  if (tenantIds === undefined) return [CLIENT.tenantId(tenantId, "tenantId")];
+  if (tenantId !== undefined) {
+    throw new InvalidArgumentError("tenantIds", "no `tenantId` beside it: give one of the two");
+  }
+  return tenantIds === "*" ? [] : tenantIds;
 }
 
 /** Wraps a logger so that one that throws does not end the loops that keep the promise. */

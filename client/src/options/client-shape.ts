@@ -1,3 +1,4 @@
+import type { Tenants } from "../base/event.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import {
   isServiceKey,
@@ -6,7 +7,7 @@ import {
   type TlsCredentials,
 } from "../transport/channel-options.js";
 import type { SessionClientOptions } from "./client-options.js";
-import { buffer, bytes, text, within, withMethods, whole, type Kind } from "./kinds.js";
+import { buffer, bytes, text, texts, within, withMethods, whole, type Kind } from "./kinds.js";
 import { nested, type Shape } from "./read-options.js";
 
 /**
@@ -23,6 +24,15 @@ export const STALENESS_MAX_MS = 60_000;
 export const ADDRESS = bytes(1, 1_024);
 
 const NAME = bytes(1, 128);
+
+/** The tenants that one request may name. A service of more asks for all that it may see. */
+const TENANTS_MAX = 64;
+
+const TENANTS: Kind<Tenants> = (given, option) => {
+  if (given === "*") return given;
+  const ids = texts(1, TENANTS_MAX)(given, option);
+  return [...new Set(ids.map((id) => NAME(id, option)))];
+};
 
 const TLS: Shape<TlsCredentials> = {
   rootCertificates: buffer,
@@ -59,6 +69,7 @@ export const CLIENT: Shape<SessionClientOptions> = {
   credentials: CREDENTIALS,
   serviceKey: SERVICE_KEY,
   tenantId: NAME,
+  tenantIds: TENANTS,
   clientName: NAME,
   instanceId: NAME,
   maxStalenessMs: within(STALENESS_MIN_MS, STALENESS_MAX_MS, "ms"),

@@ -13,6 +13,8 @@ export interface ClientStatus {
   readonly maxStalenessMs: number;
   /** Empty until the authority has answered. */
   readonly deploymentId: string;
+  /** The number of tenants whose sessions may be kept, or `"*"` for all there are. */
+  readonly coveredTenants: number | "*";
   readonly isStreaming: boolean;
   /** The time since the authority was last heard of, in ms. It proves nothing. */
   readonly silentForMs: number | undefined;
@@ -22,6 +24,8 @@ export interface ClientStatus {
   readonly tombstones: number;
   readonly inFlight: number;
   readonly followers: number;
+  /** The sessions whose ends `onEnded` awaits, and those it has given up for lack of room. */
+  readonly awaitedEnds: { readonly sessions: number; readonly dropped: number };
   readonly partitions: readonly PartitionStatus[];
   readonly counters: StatusCounters;
 }
@@ -61,6 +65,7 @@ interface StatusParts {
   readonly counters: ValidationCounters;
   readonly inFlight: number;
   readonly followers: number;
+  readonly awaitedEnds: ClientStatus["awaitedEnds"];
 }
 
 /** Reads the status at `now`. It is a copy, which does not change any more. */
@@ -71,6 +76,7 @@ export function readStatus(parts: StatusParts, now: Instant): ClientStatus {
     state: watch.state(),
     maxStalenessMs: watch.boundMs,
     deploymentId: watch.deploymentId,
+    coveredTenants: watch.coverage.count,
     isStreaming: watch.isStreaming,
     silentForMs: lastHeardAt && ageMs(lastHeardAt, now),
     lastFailure: watch.lastFailure && readFailure(watch.lastFailure, now),
@@ -78,6 +84,7 @@ export function readStatus(parts: StatusParts, now: Instant): ClientStatus {
     tombstones: cache.tombstoneCount,
     inFlight: parts.inFlight,
     followers: parts.followers,
+    awaitedEnds: parts.awaitedEnds,
     partitions: cache.partitions.map((state, partition) => ({
       partition,
       state: partitionFreshness(state, now),

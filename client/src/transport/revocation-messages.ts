@@ -7,6 +7,7 @@ import type {
   ResetReason,
   RevocationEvent,
   SyncReply,
+  Tenants,
   WatchMessage,
 } from "../base/event.js";
 import type { SyncCall, WatchCall } from "./transport.js";
@@ -50,6 +51,7 @@ export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncRe
     resets: response.resets.map(fromReset),
     maxStalenessMs: fromDuration(response.maxStaleness, 0),
     deploymentId: response.deploymentId,
+    coverage: fromCoverage(response.coverage),
   };
 }
 
@@ -69,6 +71,7 @@ export function fromWatchResponse(
         position: body.value.position.map(fromRevision),
         deploymentId: body.value.deploymentId,
         maxStalenessMs: fromDuration(body.value.maxStaleness, 0),
+        coverage: fromCoverage(body.value.coverage),
       };
     case "batch":
       return {
@@ -85,6 +88,10 @@ export function fromWatchResponse(
     case undefined:
       return undefined;
   }
+}
+
+function fromCoverage(coverage: wire.Coverage | undefined): Tenants | undefined {
+  return coverage?.everyTenant === true ? "*" : coverage?.tenantIds;
 }
 
 function fromReset(reset: wire.Reset): Reset {

@@ -35,6 +35,7 @@ import {
 export function toValidateRequest(call: ValidateCall): wire.ValidateSessionRequest {
   return {
     tenantId: call.tenantId,
+    anyTenant: call.anyTenant && { tenantIds: [...call.anyTenant] },
     token: call.token,
     touch: call.touch ? wire.TouchMode.TOUCH : wire.TouchMode.PEEK,
     audienceClientIds: [],
@@ -72,6 +73,7 @@ export function fromValidateResponse(
     cacheable: response.cacheable,
     maxStalenessMs: fromDuration(response.maxStaleness, 0),
     tokenFamily: fromOptionalRevision(response.tokenFamily),
+    recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
     ended: fromSessionEnd(response.ended),
   };
 }

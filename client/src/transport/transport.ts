@@ -29,7 +29,9 @@ export interface FollowedSession {
 
 /** A question about one token, or about a followed session. */
 export interface ValidateCall {
+  /** Empty where `anyTenant` is given: the tenants to look among, or none for all. */
   readonly tenantId: string;
+  readonly anyTenant?: readonly string[] | undefined;
   /** Empty where `followed` is given. */
   readonly token: string;
   readonly followed?: FollowedSession | undefined;

@@ -9,7 +9,7 @@ export interface Answered {
 }
 
 /** The facts of a valid answer, and when they were asked for: their durations count from then. */
-interface Grounds {
+export interface Grounds {
   readonly facts: Facts;
   readonly sentAt: Instant;
 }

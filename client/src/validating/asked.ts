@@ -3,6 +3,7 @@ import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
 import { sessionIdIn, Token, tokenDigest } from "../base/token.js";
 import { readOptions } from "../options/read-options.js";
+import { chooseTenant } from "../options/tenant-choice.js";
 import type { AskedConditions } from "./conditions.js";
 import type { Conditions, ValidateOptions } from "./validate-options.js";
 import { VALIDATE } from "./validate-shapes.js";
@@ -14,9 +15,19 @@ export interface Followed {
   readonly tokenFamily: Revision;
 }
 
+/** The tenants that a call may be for. */
+export interface TenantScope {
+  /** None means all that the caller may see. */
+  readonly tenantIds: readonly string[];
+  /** True if a call that names no tenant means any of them, and is no mistake. */
+  readonly isAny?: boolean;
+}
+
 /** One call, with everything it needs read once. */
 export interface Asked {
   readonly kind: "asked";
+  /** Undefined: any tenant of the client. */
+  readonly tenantId: string | undefined;
   /** Empty for a followed session. */
   readonly token: string;
   readonly sessionId: string;
@@ -36,8 +47,14 @@ const NO_OPTIONS: ValidateOptions = {};
  * Reads a call, or answers it at once if the token cannot be one. A token comes from outside,
  * so whatever it is has an answer; an option of the wrong kind throws.
  */
-export function readCall(token: unknown, given: ValidateOptions | undefined): Asked | Validation {
+export function readCall(
+  token: unknown,
+  given: ValidateOptions | undefined,
+  scope: TenantScope,
+): Asked | Validation {
   const options = given === undefined ? NO_OPTIONS : readOptions(given, VALIDATE);
+  const isAny = scope.isAny === true && options.tenantId === undefined;
+  const tenantId = isAny ? undefined : chooseTenant(scope.tenantIds, options.tenantId);
   if (token === undefined || token === null) return { kind: "invalid", outcome: "no-token" };
   const text = Token.charactersOf(token);
   if (text === "") return { kind: "invalid", outcome: "no-token" };
@@ -47,6 +64,7 @@ export function readCall(token: unknown, given: ValidateOptions | undefined): As
   }
   return {
     kind: "asked",
+    tenantId,
     token: text,
     sessionId,
     digest: tokenDigest(text),
@@ -62,11 +80,12 @@ export function readCall(token: unknown, given: ValidateOptions | undefined): As
 /** Makes the question about a followed session. Nobody used it, and nobody accepts a stale answer. */
 export function askFollowed(followed: Followed, minRevision: Revision | undefined): Asked {
   const {
-    session: { sessionId },
+    session: { sessionId, tenantId },
     tokenFamily,
   } = followed;
   return {
     kind: "asked",
+    tenantId,
     token: "",
     sessionId,
     digest: `${sessionId} ${tokenFamily.generation}-${tokenFamily.sequence}`,
@@ -77,6 +96,16 @@ export function askFollowed(followed: Followed, minRevision: Revision | undefine
     staleMaxMs: 0,
     signal: undefined,
   };
+}
+
+/** Names a question, so that no tenant joins another's or is held back by it (P-103). */
+export function keyOf({ digest, tenantId = "" }: Asked): string {
+  return `${digest}/${tenantId}`;
+}
+
+/** True if a call asked about another tenant than this one. */
+export function isForAnother(asked: Asked, tenantId: string): boolean {
+  return asked.tenantId !== tenantId && asked.tenantId !== undefined;
 }
 
 function conditionsOf(given: Conditions): AskedConditions | undefined {

@@ -30,19 +30,19 @@ export class HeldQuestions {
   }
 
   /** Holds a question back, if its failure was such a refusal. */
-  note(digest: string, error: SessionAuthorityError): void {
+  note(key: string, error: SessionAuthorityError): void {
     const pauseMs = retryAfterMsOf(error);
     if (pauseMs <= 0 || !REFUSALS.has(error.reason)) return;
-    this.#held.set(digest, { untilMs: this.#clock.monotonicMs() + pauseMs, error });
+    this.#held.set(key, { untilMs: this.#clock.monotonicMs() + pauseMs, error });
   }
 
   /** Finds the refusal that forbids a question now, with the time left; undefined if none does. */
-  find(digest: string): SessionAuthorityError | undefined {
-    const held = this.#held.get(digest);
+  find(key: string): SessionAuthorityError | undefined {
+    const held = this.#held.get(key);
     if (held === undefined) return undefined;
     const retryAfterMs = held.untilMs - this.#clock.monotonicMs();
     if (retryAfterMs <= 0) {
-      this.#held.delete(digest);
+      this.#held.delete(key);
       return undefined;
     }
     const { reason, message, metadata } = held.error;

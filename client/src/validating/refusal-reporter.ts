@@ -21,7 +21,7 @@ const REFUSALS_MAX = 1_000_000;
 const NOT_TAKEN_PAUSE_MS = 10 * 60_000;
 
 /** The parts and bounds of the reporter. */
-interface RefusalReporterOptions {
+export interface RefusalReporterOptions {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly counters: ValidationCounters;

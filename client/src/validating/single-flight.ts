@@ -13,7 +13,7 @@ export interface Flight {
 /**
  * The validations on their way, so that many callers with the same token share one
  * remote call. No caller owns it: one that gives up takes nothing from the others
- * (S-19). The key is the token's digest, the same as the cache compares (S-18).
+ * (S-19). The key is the token's digest and the tenant, as a hit compares them (S-18).
  */
 export class SingleFlight {
   readonly #flights = new Map<string, Flight>();
@@ -25,14 +25,14 @@ export class SingleFlight {
   }
 
   /** Finds the flight of a token, if `isJoinable` accepts its question. */
-  find(digest: string, isJoinable: (question: Question) => boolean): Flight | undefined {
-    const flight = this.#flights.get(digest);
+  find(key: string, isJoinable: (question: Question) => boolean): Flight | undefined {
+    const flight = this.#flights.get(key);
     return flight !== undefined && isJoinable(flight.question) ? flight : undefined;
   }
 
   /** Lets others join; a later flight of the same token takes the place of an earlier one. */
-  add(digest: string, flight: Flight): void {
-    this.#flights.set(digest, flight);
+  add(key: string, flight: Flight): void {
+    this.#flights.set(key, flight);
   }
 
   /** Counts a flight, from its start until `ended`. */
@@ -41,8 +41,8 @@ export class SingleFlight {
   }
 
   /** Notes that the reply of a flight settled. */
-  ended(digest: string, question: Question): void {
+  ended(key: string, question: Question): void {
     this.#count -= 1;
-    if (this.#flights.get(digest)?.question === question) this.#flights.delete(digest);
+    if (this.#flights.get(key)?.question === question) this.#flights.delete(key);
   }
 }

@@ -2,6 +2,7 @@ import type { Clock, Timer } from "../base/clock.js";
 import { toSessionAuthorityError } from "../base/errors.js";
 import { ageMs, instantOf, type Instant } from "../base/instant.js";
 import { retryAfterMsOf } from "../base/retry-after.js";
+import type { Session } from "../base/session.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { SessionUse, Transport } from "../transport/transport.js";
 import type { ValidationCounters } from "./validation-counters.js";
@@ -10,8 +11,6 @@ const USES_PER_CALL_MAX = 1_000;
 
 /** The parts and bounds of the reporter. */
 interface TouchReporterOptions {
-  /** The tenant whose sessions are used. */
-  readonly tenantId: string;
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly clock: Clock;
@@ -24,6 +23,7 @@ interface TouchReporterOptions {
 
 /** The last use of a session that has not been reported yet. */
 interface Use {
+  readonly tenantId: string;
   readonly digest: string;
   at: Instant;
 }
@@ -47,14 +47,14 @@ export class TouchReporter {
   }
 
   /** Records a use. The session id is kept, so it must not share memory with a token. */
-  record(sessionId: string, digest: string, at: Instant): void {
+  record({ sessionId, tenantId }: Session, digest: string, at: Instant): void {
     if (this.#isClosed) return;
     const known = this.#waiting.get(sessionId);
     if (known?.digest === digest) {
       known.at = at;
       return;
     }
-    this.#waiting.set(sessionId, { digest, at });
+    this.#waiting.set(sessionId, { tenantId, digest, at });
     this.#dropOldest();
     this.#timer ??= this.#options.clock.setTimer(this.#options.flushMs, () => {
       this.flushSoon();
@@ -114,9 +114,10 @@ export class TouchReporter {
 
   /** Sends one report. Returns true if it arrived. */
   async #report(uses: readonly (readonly [string, Use])[]): Promise<boolean> {
-    const { tenantId, transport, clock, counters, deadlineMs } = this.#options;
+    const { transport, clock, counters, deadlineMs } = this.#options;
     const now = instantOf(clock);
     const items = uses.map(([sessionId, use]): SessionUse => {
+      const { tenantId } = use;
       const age = ageMs(use.at, now);
       // An age that cannot be known is reported as none: early by at most one interval.
       const idleForMs = Number.isFinite(age) ? age : 0;

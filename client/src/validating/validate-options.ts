@@ -36,6 +36,12 @@ export interface Conditions {
 /** The options of a validation. */
 export interface ValidateOptions extends Conditions {
   /**
+   * The tenant that the session must be of, one of the client's; otherwise it is `not-found`.
+   *
+   * @default the client's, if it has only one
+   */
+  readonly tenantId?: string;
+  /**
    * True if this counts as a use of the session.
    *
    * @default true

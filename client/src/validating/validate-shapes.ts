@@ -2,6 +2,7 @@ import type { Revision } from "../base/revision.js";
 import {
   flag,
   methods,
+  name,
   narrowing,
   presented,
   signal,
@@ -36,6 +37,7 @@ const REVISION: Shape<Revision> = {
 
 /** The options of `validate` and `peek`. */
 export const VALIDATE: Shape<ValidateOptions> = {
+  tenantId: narrowing(name),
   audienceClientIds: narrowing(texts(1, AUDIENCE_MAX)),
   binding: nested(BINDING),
   requirements: nested(REQUIREMENTS),

@@ -9,21 +9,29 @@ import { compareRevisions, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
 import type { Entry, Facts } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import type { Question } from "../cache/verdict.js";
+import type { Hit, Question } from "../cache/verdict.js";
 import type { RevocationWatch } from "../freshness/revocation-watch.js";
 import type { ResolvedOptions } from "../options/client-options.js";
+import { isServed } from "../options/tenant-choice.js";
 import type { Transport, ValidateCall } from "../transport/transport.js";
 import type { Answered } from "./answered.js";
-import { askFollowed, readCall, type Asked, type Followed } from "./asked.js";
+import {
+  askFollowed,
+  isForAnother,
+  keyOf,
+  readCall,
+  type Asked,
+  type Followed,
+  type TenantScope,
+} from "./asked.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { settled, tooManyCalls, unusableAnswers } from "./flight-outcome.js";
 import { HeldQuestions } from "./held-questions.js";
-import type { RefusalReporter } from "./refusal-reporter.js";
 import { SingleFlight, type Flight } from "./single-flight.js";
+import type { TenantRefusals } from "./tenant-refusals.js";
 import type { TouchReporter } from "./touch-reporter.js";
 import type { ValidateOptions } from "./validate-options.js";
 import { countOne, type ValidationCounters } from "./validation-counters.js";
-import type { Validation } from "./validation.js";
 
 /** The number of questions for one call, if no answer may be used. */
 const QUESTIONS_MAX = 3;
@@ -42,6 +50,9 @@ const STALE_AFTER: ReadonlySet<FailureReason> = new Set<FailureReason>([
   "too-many-calls",
 ]);
 
+/** The verdict on a session of another tenant than the call's: as if there were none. */
+const FOREIGN = { kind: "refused", outcome: "not-found" } as const;
+
 /** The parts of a validator. */
 interface ValidatorParts {
   readonly options: ResolvedOptions;
@@ -49,8 +60,10 @@ interface ValidatorParts {
   readonly cache: ValidationCache;
   readonly watch: RevocationWatch;
   readonly touches: TouchReporter;
-  readonly refusals: RefusalReporter;
+  readonly refusals: TenantRefusals;
   readonly counters: ValidationCounters;
+  /** Called with each answer of the authority about a token. */
+  readonly onAnswer: (question: Question, reply: ValidationReply) => void;
 }
 
 /** Answers tokens: from memory if that keeps the promise, otherwise by asking. */
@@ -72,25 +85,23 @@ export class Validator {
   }
 
   /** Answers from memory; undefined if the authority has to be asked. */
-  peek(token: unknown, options: ValidateOptions | undefined): Validation | undefined {
-    return this.recall(token, options)?.validation;
-  }
-
-  /** Answers one token. It rejects for a programmer's error alone. */
-  async validate(token: unknown, options: ValidateOptions | undefined): Promise<Validation> {
-    return (await this.answer(token, options)).validation;
-  }
-
-  /** Answers from memory as `peek` does, and tells what a valid answer rests on. */
-  recall(token: unknown, options: ValidateOptions | undefined): Answered | undefined {
-    const asked = readCall(token, options);
+  recall(
+    token: unknown,
+    options: ValidateOptions | undefined,
+    scope: TenantScope,
+  ): Answered | undefined {
+    const asked = readCall(token, options, scope);
     if (asked.kind !== "asked") return { validation: asked };
     return this.#fromMemory(asked, instantOf(this.#clock));
   }
 
-  /** Answers one token as `validate` does, and tells what a valid answer rests on. */
-  async answer(token: unknown, options: ValidateOptions | undefined): Promise<Answered> {
-    const asked = readCall(token, options);
+  /** Answers one token from memory or by asking. It rejects for a programmer's error alone. */
+  async answer(
+    token: unknown,
+    options: ValidateOptions | undefined,
+    scope: TenantScope,
+  ): Promise<Answered> {
+    const asked = readCall(token, options, scope);
     if (asked.kind !== "asked") return { validation: asked };
     if (asked.staleMaxMs > 0) this.#parts.watch.noteStaleAllowed();
     return await this.#answer(asked);
@@ -111,20 +122,17 @@ export class Validator {
   #fromMemory(asked: Asked, now: Instant): Answered | undefined {
     const { cache, counters } = this.#parts;
     const hit = cache.hit(asked, now);
-    if (hit.kind === "denied") {
-      counters.deniedFromMemory += 1;
-      this.#parts.refusals.noteRoutine(hit.outcome);
-      return { validation: { kind: "invalid", outcome: hit.outcome, ended: hit.ended } };
-    }
+    if (hit.kind === "denied") return this.#deny(asked, hit);
     if (hit.kind === "miss") return undefined;
     const { facts } = hit.entry;
     const elapsedMs = ageMs(hit.entry.sentAt, now);
     // A report may come too late to save it: the authority records this use itself.
     if (asked.touch && this.#isNearIdle(facts, elapsedMs)) return undefined;
     counters.hits += 1;
+    if (isForAnother(asked, facts.session.tenantId)) return this.#refuse(facts, FOREIGN);
     const verdict = checkConditions(facts, asked.conditions, elapsedMs);
     if (verdict.kind === "refused") return this.#refuse(facts, verdict);
-    if (asked.touch) this.#parts.touches.record(facts.session.sessionId, asked.digest, now);
+    if (asked.touch) this.#parts.touches.record(facts.session, asked.digest, now);
     return {
       validation: {
         kind: "valid",
@@ -138,9 +146,22 @@ export class Validator {
     };
   }
 
+  /** Answers by a tombstone. Another tenant is not told that the session was, or why it ended. */
+  #deny(asked: Asked, { outcome, ended }: Extract<Hit, { kind: "denied" }>): Answered {
+    const { cache, counters, refusals } = this.#parts;
+    const owner = cache.tenantOfEnded(asked.sessionId);
+    counters.deniedFromMemory += 1;
+    if (owner !== "" && isForAnother(asked, owner)) {
+      refusals.of(owner)?.noteRoutine("not-found");
+      return { validation: { kind: "invalid", outcome: "not-found" } };
+    }
+    refusals.of(owner === "" ? asked.tenantId : owner)?.noteRoutine(outcome);
+    return { validation: { kind: "invalid", outcome, ended } };
+  }
+
   async #fromAuthority(asked: Asked): Promise<Answered> {
     for (let questions = 1; ; questions += 1) {
-      const refusal = this.#held.find(asked.digest);
+      const refusal = this.#held.find(keyOf(asked));
       if (refusal !== undefined) return this.#unanswered(asked, refusal);
       const flight = this.#board(asked);
       if (flight === undefined) return this.#unanswered(asked, tooManyCalls());
@@ -175,8 +196,7 @@ export class Validator {
     const met = checkConditions(facts, asked.conditions, verdict.ageMs);
     if (met.kind === "refused") return this.#refuse(facts, met);
     if (asked.touch && !flight.touch) {
-      const { sessionId } = facts.session;
-      touches.record(sessionId, asked.digest, now);
+      touches.record(facts.session, asked.digest, now);
       if (this.#isNearIdle(facts, verdict.ageMs)) touches.flushSoon();
     }
     return {
@@ -195,38 +215,46 @@ export class Validator {
   /** Joins the flight of this token, or starts one; undefined if too many are on their way. */
   #board(asked: Asked): Flight | undefined {
     const { cache, options } = this.#parts;
-    const known = this.#flights.find(asked.digest, (question) => cache.isJoinable(question));
+    const known = this.#flights.find(keyOf(asked), (question) => cache.isJoinable(question));
     if (known !== undefined && asked.minRevision === undefined) return known;
     if (this.#flights.count >= options.inFlightMax) return undefined;
     const question = cache.ask(asked.sessionId, instantOf(this.#clock));
     // A call with conditions is a use only once they are known to be met.
     const touch = asked.touch && asked.conditions === undefined;
     const flight = { question, touch, reply: this.#fly(asked, question, touch) };
-    this.#flights.add(asked.digest, flight);
+    this.#flights.add(keyOf(asked), flight);
     return flight;
   }
 
   async #fly(asked: Asked, question: Question, touch: boolean): Promise<ValidationReply> {
     const { cache, counters, options, transport, watch } = this.#parts;
-    const { token, digest, followed, minRevision } = asked;
+    const { tenantId = "", token, digest, followed, minRevision } = asked;
+    const anyTenant = tenantId === "" ? options.tenantIds : undefined;
     this.#flights.started();
     try {
       const answer = await transport.validate(
-        { tenantId: options.tenantId, token, followed: nameOf(asked), touch, minRevision },
+        { tenantId, anyTenant, token, followed: nameOf(asked), touch, minRevision },
         { deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2) },
       );
       // It says nothing of a token, and the session is the one that the follower was shown.
       if (followed !== undefined) return { ...answer, session: followed.session };
-      const reply = ofTenant(answer, options.tenantId);
+      const reply = this.#ifCovered(ofTenant(answer, anyTenant ?? [tenantId]));
       const refusal = cache.fill(question, { digest, reply }, instantOf(this.#clock));
       if (refusal !== undefined) countOne(counters.fillsRefused, refusal);
+      this.#parts.onAnswer(question, reply);
       return reply;
     } catch (thrown) {
-      this.#held.note(digest, toSessionAuthorityError(thrown));
+      this.#held.note(keyOf(asked), toSessionAuthorityError(thrown));
       throw thrown;
     } finally {
-      this.#flights.ended(digest, question);
+      this.#flights.ended(keyOf(asked), question);
     }
+  }
+
+  /** Keeps an answer out of memory if the events of its tenant may not arrive (P-62). */
+  #ifCovered(reply: ValidationReply): ValidationReply {
+    const isCovered = this.#parts.watch.coverage.includes(reply.session?.tenantId ?? "");
+    return isCovered ? reply : { ...reply, cacheable: false };
   }
 
   /** Answers for an authority that did not: `unavailable`, or stale if the call site allows it. */
@@ -252,21 +280,22 @@ export class Validator {
   #fromStale(asked: Asked, entry: Entry, age: { ageMs: number; now: Instant }): Answered {
     const { counters, touches, watch } = this.#parts;
     const { facts } = entry;
+    if (isForAnother(asked, facts.session.tenantId)) return this.#refuse(facts, FOREIGN);
     const verdict = checkConditions(facts, asked.conditions, ageMs(entry.sentAt, age.now));
     if (verdict.kind === "refused") return this.#refuse(facts, verdict);
     counters.staleAccepts += 1;
     watch.noteStaleAccept();
-    if (asked.touch) touches.record(facts.session.sessionId, asked.digest, age.now);
+    if (asked.touch) touches.record(facts.session, asked.digest, age.now);
     return { validation: { kind: "stale", session: facts.session, ageMs: age.ageMs } };
   }
 
   #refuse(
-    { session: { sessionId } }: Facts,
+    { session: { sessionId, tenantId } }: Facts,
     { outcome, mismatches = [] }: Extract<ConditionVerdict, { kind: "refused" }>,
   ): Answered {
-    const { refusals } = this.#parts;
-    if (outcome === "binding-mismatch") refusals.noteMismatch(sessionId, mismatches);
-    else refusals.noteRoutine(outcome);
+    const refusals = this.#parts.refusals.of(tenantId);
+    if (outcome === "binding-mismatch") refusals?.noteMismatch(sessionId, mismatches);
+    else refusals?.noteRoutine(outcome);
     return { validation: { kind: "invalid", outcome } };
   }
 
@@ -277,8 +306,8 @@ export class Validator {
 }
 
 /** Takes the session out of an answer about another tenant's, which makes it unusable (P-103). */
-function ofTenant(reply: ValidationReply, tenantId: string): ValidationReply {
-  const isForeign = reply.session !== undefined && reply.session.tenantId !== tenantId;
+function ofTenant(reply: ValidationReply, tenantIds: readonly string[]): ValidationReply {
+  const isForeign = reply.session !== undefined && !isServed(tenantIds, reply.session.tenantId);
   return isForeign ? { ...reply, session: undefined } : reply;
 }
 

@@ -1,20 +1,25 @@
 import { errorClassOf } from "../base/errors.js";
-import type { RevocationEvent } from "../base/event.js";
 import type { Logger } from "../base/logger.js";
 
-type Listener = (event: RevocationEvent) => unknown;
+type Listener<Event> = (event: Event) => unknown;
 
-/** The listeners of `onRevoked`. None of them can keep the cache from applying the next event. */
-export class RevocationListeners {
-  readonly #listeners = new Set<{ readonly listener: Listener }>();
+/** The listeners of one method. None of them can keep the cache from applying the next event. */
+export class Listeners<Event> {
+  readonly #method: string;
+  readonly #listeners = new Set<{ readonly listener: Listener<Event> }>();
   readonly #logger: Logger | undefined;
 
-  constructor(logger: Logger | undefined) {
+  constructor(method: "onRevoked" | "onEnded", logger: Logger | undefined) {
+    this.#method = method;
     this.#logger = logger;
   }
 
+  get count(): number {
+    return this.#listeners.size;
+  }
+
   /** Adds one, and returns the function that removes it. */
-  add(listener: Listener): () => void {
+  add(listener: Listener<Event>): () => void {
     // A function passed twice is two subscriptions: each has its own end.
     const own = { listener };
     this.#listeners.add(own);
@@ -23,7 +28,7 @@ export class RevocationListeners {
     };
   }
 
-  tell(event: RevocationEvent): void {
+  tell(event: Event): void {
     for (const { listener } of this.#listeners) {
       try {
         const returned = listener(event);
@@ -40,6 +45,6 @@ export class RevocationListeners {
   }
 
   readonly #onFailed = (thrown: unknown): void => {
-    this.#logger?.warn("an onRevoked listener failed", { error: errorClassOf(thrown) });
+    this.#logger?.warn(`an ${this.#method} listener failed`, { error: errorClassOf(thrown) });
   };
 }

@@ -1,0 +1,198 @@
+import type { RevocationEvent } from "./base/event.js";
+import { instantOf } from "./base/instant.js";
+import type { Changes } from "./cache/log-follower.js";
+import { ValidationCache } from "./cache/validation-cache.js";
+import { AwaitedEnds } from "./following/awaited-ends.js";
+import type { EndedSession } from "./following/ended-session.js";
+import { Followers } from "./following/followers.js";
+import type { FollowerState } from "./following/session-check.js";
+import { RevocationWatch } from "./freshness/revocation-watch.js";
+import { Mutations } from "./mutating/mutations.js";
+import { OwnCalls } from "./mutating/own-calls.js";
+import type { LearnedWait } from "./mutating/revocations.js";
+import {
+  INITIAL_STALENESS_MS,
+  SDK_VERSION,
+  type ResolvedOptions,
+} from "./options/client-options.js";
+import { STALENESS_MIN_MS } from "./options/client-shape.js";
+import { readStatus, type ClientStatus } from "./reporting/client-status.js";
+import { Listeners } from "./reporting/listeners.js";
+import { registerMetrics } from "./reporting/register-metrics.js";
+import { createGrpcTransport } from "./transport/grpc-transport.js";
+import type { Transport } from "./transport/transport.js";
+import { TenantRefusals } from "./validating/tenant-refusals.js";
+import { TouchReporter } from "./validating/touch-reporter.js";
+import type { ValidateOptions } from "./validating/validate-options.js";
+import { createValidationCounters } from "./validating/validation-counters.js";
+import { Validator } from "./validating/validator.js";
+
+/** The parts of a client that all its tenants share: connections, stream, Sync and memory. */
+export class ClientCore {
+  readonly watch: RevocationWatch;
+  readonly validator: Validator;
+  readonly followers: Followers;
+  readonly revocationListeners: Listeners<RevocationEvent>;
+  readonly learnedWait: LearnedWait = { effectiveWithinMs: 0 };
+  readonly #options: ResolvedOptions;
+  readonly #transport: Transport;
+  readonly #cache: ValidationCache;
+  readonly #touches: TouchReporter;
+  readonly #refusals: TenantRefusals;
+  readonly #ends: AwaitedEnds;
+  readonly #endListeners: Listeners<EndedSession>;
+  readonly #unregister: (() => void) | undefined;
+  readonly #counters = createValidationCounters();
+  #closing: Promise<void> | undefined;
+
+  constructor(options: ResolvedOptions) {
+    const { clock, randomness, logger, deadlineMs } = options;
+    this.#options = options;
+    this.revocationListeners = new Listeners("onRevoked", logger);
+    this.#endListeners = new Listeners("onEnded", logger);
+    this.#transport = options.transport ?? createGrpcTransport(options);
+    this.#cache = new ValidationCache(options.cache);
+    this.watch = new RevocationWatch({
+      transport: this.#transport,
+      cache: this.#cache,
+      clock,
+      randomness,
+      logger,
+      identity: { ...options, sdkVersion: SDK_VERSION },
+      maxStalenessMs: options.maxStalenessMs,
+      initialStalenessMs: INITIAL_STALENESS_MS,
+      minStalenessMs: STALENESS_MIN_MS,
+      onChanges: this.#onChanges,
+      onSynced: () => {
+        this.followers.onSynced();
+      },
+    });
+    const parts = { transport: this.#transport, cache: this.#cache, counters: this.#counters };
+    const reporting = { ...parts, clock, flushMs: options.touchFlushMs, deadlineMs };
+    this.#touches = new TouchReporter({ ...reporting, usesMax: options.touchesMax });
+    this.#refusals = new TenantRefusals(reporting);
+    this.#ends = this.#createEnds();
+    this.validator = new Validator({
+      ...parts,
+      options,
+      watch: this.watch,
+      touches: this.#touches,
+      refusals: this.#refusals,
+      onAnswer: (question, reply) => {
+        this.#ends.onAnswer(question, reply);
+      },
+    });
+    this.followers = this.#createFollowers();
+    this.#unregister =
+      options.meterProvider && registerMetrics(options.meterProvider, () => this.status());
+  }
+
+  get isClosed(): boolean {
+    return this.#closing !== undefined;
+  }
+
+  /** Makes the common ground of the calls for one tenant. It holds nothing that has to be closed. */
+  callsOf(tenantId: string): OwnCalls {
+    return new OwnCalls({
+      options: { ...this.#options, tenantId },
+      transport: this.#transport,
+      cache: this.#cache,
+      watch: this.watch,
+      onChanges: this.#onChanges,
+    });
+  }
+
+  /** Adds a listener, and returns the function that removes it. Ends are awaited while there is one. */
+  onEnded(listener: (ended: EndedSession) => unknown): () => void {
+    if (!this.isClosed) this.#ends.start();
+    const remove = this.#endListeners.add(listener);
+    return () => {
+      remove();
+      if (this.#endListeners.count === 0) this.#ends.stop();
+    };
+  }
+
+  status(): ClientStatus {
+    return readStatus(
+      {
+        cache: this.#cache,
+        watch: this.watch,
+        counters: this.#counters,
+        inFlight: this.validator.inFlight,
+        followers: this.followers.count,
+        awaitedEnds: this.#ends.counts,
+      },
+      instantOf(this.#options.clock),
+    );
+  }
+
+  async close(): Promise<void> {
+    this.#closing ??= this.#close();
+    await this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    this.watch.close();
+    this.followers.close();
+    this.#ends.stop();
+    this.#endListeners.clear();
+    this.revocationListeners.clear();
+    this.#unregister?.();
+    await Promise.all([this.#touches.close(), this.#refusals.close()]);
+    this.#transport.close();
+    this.#cache.forgetEverything();
+  }
+
+  #createFollowers(): Followers {
+    const options = this.#options;
+    const { validator } = this;
+    const scope = { tenantIds: options.tenantIds };
+    return new Followers({
+      clock: options.clock,
+      randomness: options.randomness,
+      followersMax: options.followersMax,
+      unprovenMaxMs: options.followUnprovenMaxMs,
+      questions: {
+        recall: (follower) => validator.recall(follower.token, peekOf(follower), scope),
+        ask: async (follower) => await validator.answer(follower.token, peekOf(follower), scope),
+        askFollowed: async (followed, minRevision) =>
+          await validator.answerFollowed(followed, minRevision),
+        read: async ({ tenantId, sessionId }) =>
+          await new Mutations(this.callsOf(tenantId)).get(sessionId, {}),
+      },
+      partitions: () => this.#cache.partitions,
+      boundMs: () => this.watch.boundMs,
+      isCovered: (tenantId) => this.watch.coverage.includes(tenantId),
+    });
+  }
+
+  #createEnds(): AwaitedEnds {
+    const { clock, awaitedEndsMax, deadlineMs } = this.#options;
+    return new AwaitedEnds({
+      clock,
+      cache: this.#cache,
+      sessionsMax: awaitedEndsMax,
+      peek: async ({ session: { tenantId, sessionId }, tokenFamily }) => {
+        const followed = { sessionId, tokenFamily };
+        const call = { tenantId, token: "", followed, touch: false, minRevision: undefined };
+        return await this.#transport.validate(call, { deadlineMs });
+      },
+      tell: (ended) => {
+        this.#endListeners.tell(ended);
+      },
+    });
+  }
+
+  readonly #onChanges = (changes: Changes): void => {
+    this.followers.onChanges(changes);
+    this.#ends.onChanges(changes);
+    for (const event of changes.events) {
+      if (event.kind === "revoked") this.revocationListeners.tell(event);
+    }
+  };
+}
+
+/** The options of a follower's question, which is no use. */
+function peekOf({ tenantId, minRevision }: FollowerState): ValidateOptions {
+  return { tenantId, touch: false, ...(minRevision === undefined ? {} : { minRevision }) };
+}

@@ -1,0 +1,49 @@
+import { createSessionClient } from "#client/session-client.js";
+import { describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../support/manual-clock.js";
+import { SESSION_ID, TOKEN, yes } from "./support/client-bench.js";
+import { FakeTransport } from "./support/fake-transport.js";
+import { session } from "./support/fixtures.js";
+
+const GIVEN = { target: "x", clientName: "test", tenantIds: ["acme", "globex"] };
+
+describe("a client of several tenants", () => {
+  it.each([
+    { tenantId: "acme" },
+    { tenantIds: [] },
+    { tenantIds: ["acme", ""] },
+    { tenantIds: Array.from({ length: 65 }, (_, index) => `t${index}`) },
+  ])("is made with 1 to 64 of them, said in one way: %#", (options) => {
+    expect(() => createSessionClient({ ...GIVEN, ...options })).toThrow(/tenantIds/);
+  });
+
+  it("guesses no tenant, and takes none that it was not made for", async () => {
+    const transport = new FakeTransport();
+    await using client = createSessionClient({ ...GIVEN, transport, clock: new ManualClock() });
+
+    await expect(client.validate(undefined)).rejects.toThrow(TypeError);
+    await expect(client.create({ subject: "ada" })).rejects.toThrow(TypeError);
+    await expect(client.revokeTenant()).rejects.toThrow(TypeError);
+    expect(() => client.follow(TOKEN)).toThrow(TypeError);
+    expect(() => client.tenant("initech")).toThrow(TypeError);
+    expect(() => client.peek(TOKEN, { tenantId: "initech" })).toThrow(TypeError);
+    expect(() => client.tenant("acme").peek(TOKEN, { tenantId: "globex" })).toThrow(TypeError);
+  });
+
+  it("reports uses and refusals under the tenant of their session", async () => {
+    const transport = new FakeTransport();
+    const client = createSessionClient({ ...GIVEN, transport, clock: new ManualClock() });
+    const answers = [1, 3].map((minAal) =>
+      client.validateAnyTenant(TOKEN, { requirements: { minAal } }),
+    );
+    transport.lastValidation.reply.resolve(
+      yes({ session: session({ sessionId: SESSION_ID, tenantId: "globex" }) }),
+    );
+    await Promise.all(answers);
+    await client.close();
+
+    expect(transport.touches).toMatchObject([[{ tenantId: "globex" }]]);
+    expect(transport.reports).toMatchObject([{ tenantId: "globex" }]);
+  });
+});
