@@ -14,6 +14,8 @@ import type { Replica } from "./replica.js";
  * `.ci/run` fetches it where the clone is shallow.
  */
 const EARLIER = "12c9e9efff2ef3a58cf9d54c10f4c7f46a88dcb5";
+/** The build that this one replaces, N−1. It moves on with each release. */
+export const PREVIOUS = "6dabef7c373efcb706c62584ffd145e0cb5e4479";
 const WORKSPACES = ["proto", "client", "server"];
 
 /** The SDK of the earlier build, as far as both builds are alike. */
@@ -31,13 +33,8 @@ interface EarlierBuild {
 
 /** Builds it; undefined where this copy of the project has no history that goes back so far. */
 export function earlierBuild(): EarlierBuild | undefined {
-  if (!hasHistory()) return undefined;
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-earlier-"));
-  process.once("exit", () => {
-    rmSync(folder, { recursive: true, force: true });
-  });
-  checkOut(folder);
-  linkDependencies(folder);
+  const folder = unpack(EARLIER);
+  if (folder === undefined) return undefined;
   return {
     loadSdk: async () => (await import(join(folder, "client/src/index.ts"))) as EarlierSdk,
     startAuthority: async (env = {}) => {
@@ -53,9 +50,21 @@ export function earlierBuild(): EarlierBuild | undefined {
   };
 }
 
-function hasHistory(): boolean {
+/** Writes a commit into a folder that goes with this process; undefined without such a commit. */
+export function unpack(commit: string): string | undefined {
+  if (!hasHistory(commit)) return undefined;
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-earlier-"));
+  process.once("exit", () => {
+    rmSync(folder, { recursive: true, force: true });
+  });
+  checkOut(commit, folder);
+  linkDependencies(folder);
+  return folder;
+}
+
+function hasHistory(commit: string): boolean {
   try {
-    git(["cat-file", "-e", `${EARLIER}^{commit}`]);
+    git(["cat-file", "-e", `${commit}^{commit}`]);
     return true;
   } catch {
     return false;
@@ -63,9 +72,9 @@ function hasHistory(): boolean {
 }
 
 /** Writes the files of the commit, by an index of its own: nothing of this clone changes. */
-function checkOut(folder: string): void {
+function checkOut(commit: string, folder: string): void {
   const env = { GIT_INDEX_FILE: join(folder, ".index") };
-  git(["read-tree", EARLIER], env);
+  git(["read-tree", commit], env);
   git(["checkout-index", "--all", `--prefix=${folder}/`], env);
 }
 
