@@ -27,6 +27,7 @@ export const ARROWS = {
       ...["base", "session", "store", "store/commands", "store/redis/reply", "store/redis/link"],
     ],
     "store/redis/doctor": ["base", "session", "store/redis/link"],
+    "store/redis/foreign": ["base", "store/redis/link"],
     "store/redis": [
       ...["base", "session", "session/rules", "store", "store/commands"],
       ...["store/redis/reply", "store/redis/link", "store/redis/failover", "store/redis/doctor"],
@@ -55,6 +56,7 @@ export const ARROWS = {
       ...["base", "session", "session/rules", "store", "store/commands", "watch/tail", "callers"],
       ...["rpc/wire", "rpc/rules", "rpc/admission", "rpc/calls"],
     ],
+    "rpc/migration": ["session", "store", "rpc/wire", "rpc/rules", "rpc/calls", "rpc/session"],
     "rpc/revocation": [
       ...["base", "session", "watch/tail", "watch/stream", "watch/sync", "callers"],
       ...["rpc/wire", "rpc/rules", "rpc/admission", "rpc/calls"],
@@ -68,16 +70,18 @@ export const ARROWS = {
       ...["watch/tail", "watch/stream", "watch/sync"],
       ...["transport", "telemetry", "configuration", "configuration/environment"],
       ...["rpc/wire", "rpc/admission", "rpc/calls", "rpc/probes"],
-      ...["rpc/session", "rpc/revocation", "rpc/admin"],
+      ...["rpc/session", "rpc/migration", "rpc/revocation", "rpc/admin"],
     ],
     ".": [
       ...["base", "store/redis/doctor", "store/redis", "transport", "telemetry"],
       ...["configuration", "configuration/environment", "authority"],
     ],
     "cli/probe": ["base", "session", "telemetry"],
+    "cli/import": ["base", "store/redis/foreign", "rpc/wire"],
     "cli/operator": [
       ...["base", "store/redis/link", "store/redis/doctor", "transport", "configuration"],
       ...["configuration/environment", "rpc/wire", ".", "cli/probe"],
+      ...["store/redis/foreign", "cli/import"],
     ],
     cli: ["base", "configuration/environment", "cli/operator"],
   },

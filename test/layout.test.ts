@@ -13,9 +13,15 @@ type Workspace = keyof typeof ARROWS;
 const WORKSPACES: readonly Workspace[] = ["server", "client"];
 
 const FILES_MAX = 16;
-/** Folders with a file for each operation, of the store or of the session service: one stem, one file. */
-const OPERATIONS_MAX = 21;
-const OPERATION_FOLDERS = ["store/commands", "store/memory", "store/redis", "rpc/session"];
+/** Folders with a file for each operation, of the store, the session service or the operator: one stem, one file. */
+const OPERATIONS_MAX = 22;
+const OPERATION_FOLDERS = [
+  "store/commands",
+  "store/memory",
+  "store/redis",
+  "rpc/session",
+  "cli/operator",
+];
 const LINES_MAX = 350;
 
 describe.each(WORKSPACES)("the source of the %s", (workspace) => {

@@ -28,6 +28,7 @@ export type {
 } from "./mutating/mutation-options.js";
 export type {
   CreatedSession,
+  Exchange,
   Recovery,
   Revocation,
   Rotation,

@@ -22,6 +22,7 @@ import type {
 } from "./mutating/mutation-options.js";
 import type {
   CreatedSession,
+  Exchange,
   Recovery,
   Revocation,
   Rotation,
@@ -87,6 +88,10 @@ export interface SessionClient extends AsyncDisposable {
   rotate(token: TokenLike, options: RotateOptions): Promise<Rotation>;
   /** Continues a session that ended by idleness as a new one, once. A refusal is an answer. */
   recover(recoveryToken: TokenLike, options?: RequestOptions): Promise<Recovery>;
+  /** Exchanges the old id of an imported session for its first token. A refusal is an answer. */
+  exchange(foreignId: string, options?: RequestOptions): Promise<Exchange>;
+  /** Passes on a logout in the store that sessions are imported from, by the old id. */
+  revokeImported(foreignId: string, options?: RequestOptions): Promise<Pick<Revocation, "found">>;
   /** Ends one session of the tenant. When it resolves, this client no longer accepts it. */
   revoke(target: RevokeTarget, options?: RevokeOptions): Promise<Revocation>;
   /** Ends a subject's sessions: all, all but one, or those of one device. */
@@ -238,6 +243,14 @@ class AuthorityClient implements SessionClient {
 
   async recover(recoveryToken: TokenLike, options: RequestOptions = {}): Promise<Recovery> {
     return await this.#open(async () => await this.#mutations.recover(recoveryToken, options));
+  }
+
+  async exchange(foreignId: string, options: RequestOptions = {}): Promise<Exchange> {
+    return await this.#open(async () => await this.#mutations.exchange(foreignId, options));
+  }
+
+  async revokeImported(id: string, options: RequestOptions = {}): Promise<{ found: boolean }> {
+    return await this.#open(async () => await this.#mutations.revokeImported(id, options));
   }
 
   async revoke(target: RevokeTarget, options: RevokeOptions = {}): Promise<Revocation> {

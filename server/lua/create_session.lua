@@ -11,6 +11,7 @@
 --          touch, grace, window, retention (ms), max, action, device_max, device_action;
 --          share (most sessions of the tenant in this partition, absent: any number);
 --          claim (optional); recovers (absent: none): session, precondition;
+--          imported (absent: no): ticket, keep, unused (ms);
 --          progress (of the step before, absent in the first)
 -- ARGV[4]  facts
 --
@@ -27,6 +28,7 @@
 --   "REUSED"      the request id was used for something else
 --   "CLAIMED"     id: a session that another call created under the same claim, and
 --                 that lives; nothing written
+--                 Or what the ticket of an import holds, whatever has become of it
 --   "REFUSED"     outcome, and the packed end if there is one: of the session to recover, which
 --                 cannot be; "valid" where it lives; nothing written, unless this call was the
 --                 reuse of a spent recovery token: then the revision of the end of its heir
@@ -65,6 +67,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/revoke.lua
 -- @include lib/request.lua
 -- @include lib/room.lua
+-- @include lib/ticket.lua
 -- @include lib/survey.lua
 -- @include lib/recovery.lua
 
@@ -97,6 +100,11 @@ if claimed then
   if s and not judge(s) then
     return { 'CLAIMED', claimed }
   end
+end
+local imported = command.imported
+local imported_as = imported and read_ticket(imported.ticket)
+if imported_as then
+  return { 'CLAIMED', imported_as }
 end
 if redis.call('EXISTS', KEYS[2]) == 1 then
   return { 'TAKEN' }
@@ -234,11 +242,12 @@ if recovered then
   command.issued_first = text(first_gen) .. '-' .. text(first_seq)
   command.auth = recovered.auth
 end
+local used_at = imported and now - imported.unused or now
 local kept_until = absolute + math.max(command.retention, command.window)
 local fields = {
   'state', 'A', 'token', command.token, 'tenant', command.tenant, 'client', command.client,
   'subject', command.subject, 'issued', issued, 'created', text(created), 'absolute', text(absolute),
-  'idle', text(command.idle), 'last', text(now), 'touch', text(command.touch), 'version', '1',
+  'idle', text(command.idle), 'last', text(used_at), 'touch', text(command.touch), 'version', '1',
   'updated', text(now), 'tenant_id', command.tenant_id, 'grace', text(command.grace),
   'retention', text(command.retention), 'family', write_family(place(), command.token),
 }
@@ -279,6 +288,9 @@ end
 
 local result = { s.id, command.nonce, command.token, table.concat(progress.ended, ' '), place() }
 remember('create', result)
+if imported then
+  write_ticket(imported.ticket, s.id, imported.keep)
+end
 if claim_key then
   redis.call('SET', claim_key, s.id, 'PX', REQUEST_TTL_MS)
 end

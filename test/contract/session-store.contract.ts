@@ -8,6 +8,7 @@ import { describeCreate } from "./facts/create-session.js";
 import { describeDeviceLimit } from "./facts/device-limit.js";
 import { describeFind } from "./facts/find-sessions.js";
 import { describeFollow } from "./facts/follow-session.js";
+import { describeTickets } from "./facts/keep-ticket.js";
 import { describeLargeIndex } from "./facts/large-index.js";
 import { describeList } from "./facts/list-sessions.js";
 import { describeMeasure } from "./facts/measure-partition.js";
@@ -54,6 +55,7 @@ export function describeSessionStore(
     describeRotate(fact);
     describeReplace(fact);
     describeRecover(fact);
+    describeTickets(fact);
     describeRevoke(fact);
     describeRevokeScope(fact);
     describeRevokeDevice(fact);

@@ -25,6 +25,7 @@ import {
   type TestCaller,
 } from "../support/callers.js";
 import { eventually } from "../support/eventually.js";
+import { exchange, importOne, logOut } from "../support/migration.js";
 import { failure, invoke, SessionApi } from "../support/session-api.js";
 import { storeUnderTest } from "../support/wrapped-store.js";
 
@@ -73,6 +74,17 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
     aheadMs += 1_000;
     // Redis has a clock of its own.
     await eventually(async () => await api.recover({ recoveryToken }));
+  },
+  importSessions: (api, tenantId) => importOne(api, { tenantId, foreignId: randomUUID() }),
+  exchangeSession: async (api, tenantId) => {
+    const old = { tenantId, foreignId: randomUUID() };
+    await importOne(api, old);
+    await exchange(api, old);
+  },
+  revokeImportedSession: async (api, tenantId) => {
+    const old = { tenantId, foreignId: randomUUID() };
+    await importOne(api, old);
+    await logOut(api, old);
   },
   watchRevocations: "reads",
   syncRevocations: "reads",

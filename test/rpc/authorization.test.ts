@@ -414,6 +414,9 @@ function expectNothing(method: MethodName, { code, reason, bytes }: Answer): voi
       });
       return;
     case "createSession":
+    case "importSessions":
+    case "exchangeSession":
+    case "revokeImportedSession":
     case "validateSession":
     case "reportRefusals":
     case "listSessions":
@@ -470,6 +473,9 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     recoverSession: RecoverSessionRequest.create({
       recoveryToken: recoveryTokens.get(tenant) ?? "",
     }),
+    importSessions: { tenantId: tenant, items: [], dryRun: false },
+    exchangeSession: { tenantId: tenant, foreignId: subject, requestId: "" },
+    revokeImportedSession: { tenantId: tenant, foreignId: subject },
     watchRevocations: WatchRevocationsRequest.create({ tenantIds: [tenant] }),
     syncRevocations: SyncRevocationsRequest.create({ tenantIds: [tenant] }),
     getStats: GetStatsRequest.create(),

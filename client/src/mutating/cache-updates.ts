@@ -76,6 +76,11 @@ export function afterRevoke(
   return [{ kind: "revoked", sessionId, revision, end }];
 }
 
+/** Tells the same of a logout in the store that the session was imported from. */
+export function afterRevokeImported(named: string, reply: RevokeReply): readonly OwnMutation[] {
+  return afterRevoke(named, reply, { ...endedBecause("user-logout"), initiatingEntity: "user" });
+}
+
 /**
  * Tells a cutoff in the words of the event that the log will bring. By device, it tells only
  * that some sessions of the subject may have ended: the reply does not name them.

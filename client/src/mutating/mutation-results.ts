@@ -57,6 +57,11 @@ export type Recovery =
       readonly ended?: SessionEnd;
     };
 
+/** The first token of an imported session, or the reason there is none. `rotated`: it was handed out. */
+export type Exchange =
+  | ({ readonly kind: "exchanged" } & Pick<CreatedSession, "session" | "token" | "recoveryToken">)
+  | Extract<Rotation, { kind: "invalid" }>;
+
 /** The result of a revocation. */
 export interface Revocation {
   /** True if there is such a session. */

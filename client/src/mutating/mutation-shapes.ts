@@ -131,6 +131,9 @@ export const ROTATE: Shape<RotateOptions> = {
 /** The options of `recover`. */
 export const RECOVER: Shape<RequestOptions> = REQUEST;
 
+/** The options of `exchange` and `revokeImported`. */
+export const FOREIGN: Shape<RequestOptions> = { ...REQUEST };
+
 /** The ways to name the session that `revoke` ends: one of them. */
 export const TARGET: Shape<{ sessionId?: string; token?: TokenLike }> = { sessionId: text, token };
 

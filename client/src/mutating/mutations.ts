@@ -3,8 +3,14 @@ import type { Session } from "../base/session.js";
 import { recoverableIdOf, sessionIdOf, Token, type TokenLike } from "../base/token.js";
 import { readOptions } from "../options/read-options.js";
 import { isOwnedAsAsked, sessionNotFound } from "../transport/owned-session.js";
-import type { CreateReply, LifetimeCall, RecoverReply } from "../transport/transport.js";
-import { afterCreate, afterRecover, afterRotate } from "./cache-updates.js";
+import type {
+  CallOptions,
+  CreateReply,
+  ForeignCall,
+  LifetimeCall,
+  RecoverReply,
+} from "../transport/transport.js";
+import { afterCreate, afterRecover, afterRevokeImported, afterRotate } from "./cache-updates.js";
 import type {
   CreateOptions,
   GetOptions,
@@ -16,16 +22,18 @@ import type {
 } from "./mutation-options.js";
 import type {
   CreatedSession,
+  Exchange,
   Recovery,
   Rotation,
   SessionPage,
   UpdatedSession,
 } from "./mutation-results.js";
-import { CREATE, GET, LIST, RECOVER, UPDATE } from "./mutation-shapes.js";
+import { CREATE, FOREIGN, GET, LIST, RECOVER, UPDATE } from "./mutation-shapes.js";
 import type { OwnCalls } from "./own-calls.js";
 import { ownerToCreate } from "./owner.js";
 import {
   readDevice,
+  readForeignId,
   readRotation,
   readSessionId,
   readSubject,
@@ -186,6 +194,33 @@ export class Mutations {
     }
     if (session === undefined) return { kind: "invalid", outcome: "not-found" };
     return { kind: "recovered", ...createdSession({ ...reply, session }) };
+  }
+
+  async exchange(id: string, given: RequestOptions): Promise<Exchange> {
+    const reply = await this.#calls.transport.exchange(...this.#foreignCall(id, given));
+    if (reply === undefined) return { kind: "invalid", outcome: "not-found" };
+    this.#calls.apply(afterRotate(reply.sessionId, reply));
+    const { session, ended } = reply;
+    if (reply.outcome !== "valid" || session === undefined) {
+      const outcome = reply.outcome === "valid" ? "not-found" : reply.outcome;
+      return { kind: "invalid", outcome, ...(ended && { ended }) };
+    }
+    const recoveryToken = optionalToken(reply.recoveryToken);
+    return { kind: "exchanged", session, token: new Token(reply.token), recoveryToken };
+  }
+
+  async revokeImported(id: string, given: RequestOptions): Promise<{ found: boolean }> {
+    const reply = await this.#calls.transport.revokeImported(...this.#foreignCall(id, given));
+    if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
+    return { found: reply?.found ?? false };
+  }
+
+  #foreignCall(id: string, given: RequestOptions): [ForeignCall, CallOptions] {
+    const foreignId = readForeignId(id);
+    const options = readOptions(given, FOREIGN);
+    const { tenantId } = this.#calls.options;
+    const requestId = this.#calls.requestId(options);
+    return [{ tenantId, foreignId, requestId }, this.#calls.callOptions(options)];
   }
 }
 

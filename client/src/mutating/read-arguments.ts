@@ -20,6 +20,11 @@ export function readSubject(given: unknown): string {
   return readArgument(given, "subject", name);
 }
 
+/** Reads the id that a session had in another store. It comes from a cookie, and may be any text. */
+export function readForeignId(given: unknown): string {
+  return readArgument(given, "foreignId", text);
+}
+
 /** Reads the characters of a token. */
 export function readToken(given: unknown): string {
   return Token.charactersOf(readArgument(given, "token", tokenKind)) ?? "";

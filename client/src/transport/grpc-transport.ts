@@ -2,7 +2,9 @@ import {
   GetSessionRequest,
   ListSessionsRequest,
   RevocationServiceClient,
+  type RevokeImportedSessionResponse,
   SessionServiceClient,
+  type ExchangeSessionResponse,
   type GetSessionResponse,
   type TouchSessionsResponse,
   type ValidateSessionResponse,
@@ -110,6 +112,7 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
   return {
     ...sessionCalls(parts),
     ...mutations(parts),
+    ...migrationCalls(parts),
     ...ownedMutations(parts),
     sync: async (call, callOptions) => {
       const { signal } = (syncOnItsWay = new AbortController());
@@ -286,5 +289,33 @@ function ownedMutations(
         notFound: () => NOTHING_FOUND,
       });
     },
+  };
+}
+
+/** Makes the calls that name a session by its id in another store. */
+function migrationCalls(
+  parts: CallParts<SessionServiceClient>,
+): Pick<Transport, "exchange" | "revokeImported"> {
+  return {
+    exchange: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "ExchangeSession",
+        send:
+          (client) =>
+          (...rest) =>
+            client.exchangeSession(call, ...rest),
+        read: ({ sessionId, rotation }: ExchangeSessionResponse) =>
+          sessionId === "" ? undefined : rotation && { ...fromRotateResponse(rotation), sessionId },
+      }),
+    revokeImported: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "RevokeImportedSession",
+        send:
+          (client) =>
+          (...rest) =>
+            client.revokeImportedSession(call, ...rest),
+        read: ({ sessionId, revocation }: RevokeImportedSessionResponse) =>
+          revocation && { ...fromRevokeResponse(revocation), sessionId },
+      }),
   };
 }

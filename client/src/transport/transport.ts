@@ -197,6 +197,16 @@ export interface RecoverReply extends Omit<CreateReply, "session"> {
   readonly ended: SessionEnd | undefined;
 }
 
+/** A session by its id in the store that it was imported from. */
+export interface ForeignCall {
+  readonly tenantId: string;
+  readonly foreignId: string;
+  readonly requestId: string;
+}
+
+/** A reply with the session that an old id stands for; undefined where it stands for none. */
+export type ForeignReply<Reply> = (Reply & { readonly sessionId: string }) | undefined;
+
 /** The reason for ending sessions, and how far that must reach before the call returns. */
 export interface RevocationWords {
   readonly reason: RevocationReason;
@@ -318,6 +328,8 @@ export interface Transport {
   update(call: UpdateCall, options: CallOptions): Promise<UpdateReply>;
   rotate(call: RotateCall, options: CallOptions): Promise<RotateReply>;
   recover(call: RecoverCall, options: CallOptions): Promise<RecoverReply>;
+  exchange(call: ForeignCall, options: CallOptions): Promise<ForeignReply<RotateReply>>;
+  revokeImported(call: ForeignCall, options: CallOptions): Promise<ForeignReply<RevokeReply>>;
   revoke(call: RevokeCall, options: CallOptions): Promise<RevokeReply>;
   revokeSubject(call: RevokeSubjectCall, options: CallOptions): Promise<RevokeSubjectReply>;
   revokeTenant(call: RevokeTenantCall, options: CallOptions): Promise<RevokeTenantReply>;

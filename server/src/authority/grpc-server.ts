@@ -5,6 +5,7 @@ import { Turns } from "../base/turns.js";
 import { createAdminService } from "../rpc/admin/admin-service.js";
 import { readable } from "../rpc/admission/readable.js";
 import { refuseStrangers } from "../rpc/calls/refuse-strangers.js";
+import { createMigrationHandlers } from "../rpc/migration/migration-handlers.js";
 import { addReflection } from "../rpc/probes/reflection.js";
 import type { RevocationEnvironment } from "../rpc/revocation/revocation-environment.js";
 import {
@@ -40,10 +41,11 @@ export function createGrpcServer(parts: AuthorityParts, options: AuthorityOption
 function addContract(server: Server, parts: AuthorityParts): void {
   const { calls, store, counters, waits } = parts;
   const revocations = revocationEnvironment(parts);
-  server.addService(
-    readable(sessionServiceDefinition),
-    createSessionService(sessionEnvironment(parts), calls),
-  );
+  const sessions = sessionEnvironment(parts);
+  server.addService(readable(sessionServiceDefinition), {
+    ...createSessionService(sessions, calls),
+    ...createMigrationHandlers(sessions, calls),
+  });
   server.addService(
     readable(RevocationServiceDefinition),
     createRevocationService(revocations, calls),

@@ -4,6 +4,7 @@ import { InvalidArgumentError } from "#client/base/invalid-argument.js";
 import { Token } from "#client/base/token.js";
 import {
   CREATE,
+  FOREIGN,
   GET,
   LIST,
   RECOVER,
@@ -177,6 +178,14 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
     ...places(ROTATE, (client, options) => client.rotate(TOKEN, like(options)), {
       trigger: "login",
     }),
+  },
+  exchange: {
+    foreignId: (client, value) => client.exchange(like(value)),
+    ...places(FOREIGN, (client, options) => client.exchange("old", like(options))),
+  },
+  revokeImported: {
+    foreignId: (client, value) => client.revokeImported(like(value)),
+    ...places(FOREIGN, (client, options) => client.revokeImported("old", like(options))),
   },
   recover: {
     token: (client, value) => client.recover(like(value)),

@@ -21,6 +21,7 @@ export type SheddingClass = (typeof SHEDDING_CLASSES)[number];
 export const SHEDDING_CLASS_OF: Readonly<Record<string, SheddingClass>> = {
   "/coatcheck.v1.SessionService/ListSessions": "list",
   "/coatcheck.v1.SessionService/GetSession": "list",
+  "/coatcheck.v1.SessionService/ImportSessions": "list",
   "/coatcheck.v1.AdminService/ListAuditEvents": "list",
   "/coatcheck.v1.AdminService/ListWatchers": "list",
   "/coatcheck.v1.AdminService/FindSessions": "list",
@@ -32,7 +33,9 @@ export const SHEDDING_CLASS_OF: Readonly<Record<string, SheddingClass>> = {
   "/coatcheck.v1.SessionService/ValidateSession": "validate",
   "/coatcheck.v1.SessionService/BatchValidateSessions": "validate",
   "/coatcheck.v1.SessionService/RotateSession": "validate",
+  "/coatcheck.v1.SessionService/ExchangeSession": "validate",
   "/coatcheck.v1.SessionService/RevokeSession": "revoke",
+  "/coatcheck.v1.SessionService/RevokeImportedSession": "revoke",
   "/coatcheck.v1.SessionService/RevokeSubjectSessions": "revoke",
   "/coatcheck.v1.SessionService/RevokeTenantSessions": "revoke",
   "/coatcheck.v1.RevocationService/SyncRevocations": "sync",

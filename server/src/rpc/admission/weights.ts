@@ -50,6 +50,10 @@ export const WEIGHTS: {
   // One script in each of 16 partitions.
   revokeTenantSessions: 16,
   recoverSession: 1,
+  // Tickets are read and written by scripts of their own.
+  importSessions: { of: "items", each: 2 },
+  exchangeSession: 2,
+  revokeImportedSession: 2,
   syncRevocations: 1,
   getStats: 1,
   // Up to 4,000 entries are looked at for a page, in pieces that follow each other.

@@ -124,7 +124,7 @@ export function refuseUnlessCreated(
     case "tenant-full":
       throw new RpcError("TENANT_LIMIT_REACHED", "The tenant is at its cap on live sessions");
     case "superseded":
-    // Only a login makes a claim, and it handles this result itself.
+    // Only a login and an import make a claim, and they handle this result themselves.
     case "claimed":
       throw requestSuperseded(result.sessionId);
     // Only a recovery is refused so, and answers it itself.
@@ -142,7 +142,8 @@ export function deviceOf(facts: Facts): CreateCommand["device"] {
   };
 }
 
-function buildCommand(
+/** Makes the store's command for a new session, and its tokens. */
+export function buildCommand(
   request: CreateSessionRequest,
   policy: SessionPolicy,
   clock: Clock,
@@ -181,9 +182,11 @@ function digestOf(token: string | undefined): string | undefined {
   return token === undefined ? undefined : tokenDigest(token);
 }
 
-// An anonymous session has no subject to hash. Its request id takes the subject's place, so that
-// a repeat comes to the partition where its record is.
-function partitionFor(request: CreateSessionRequest): number {
+/**
+ * Chooses the partition of a new session. An anonymous one has no subject to hash. Its request id
+ * takes the subject's place, so that a repeat comes to the partition where its record is.
+ */
+export function partitionFor(request: CreateSessionRequest): number {
   if (request.subject !== "") {
     return subjectPartition(request.tenantId, request.subject);
   }

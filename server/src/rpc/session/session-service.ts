@@ -31,10 +31,13 @@ import { validateSession } from "./validate-session.js";
 
 type HotMethod = "validateSession" | "batchValidateSessions";
 
+/** The methods whose handlers are in `rpc/migration`. */
+export type MigrationMethod = "importSessions" | "exchangeSession" | "revokeImportedSession";
+
 /** The contract's methods, of which the two hot ones answer in bytes. */
 type SessionHandlers = Pick<
   SessionServiceServer,
-  Exclude<keyof SessionServiceService, HotMethod>
+  Exclude<keyof SessionServiceService, HotMethod | MigrationMethod>
 > & {
   readonly validateSession: handleUnaryCall<
     ValidateSessionRequest,

@@ -17,7 +17,7 @@ import { policyFor, policyNameOf, type SessionEnvironment } from "./session-envi
  * The time that a creation may take until the store dates it: the deadline of a call of the SDK. A
  * session ends by so much before the instant that its request names, and never after it.
  */
-const CREATION_ALLOWANCE_MS = 1000;
+export const CREATION_ALLOWANCE_MS = 1000;
 
 /** The parts of a request for a new session that decide about its terms. `policy` is not empty. */
 type TermsAsked = Pick<

@@ -48,6 +48,16 @@ export interface CreateCommand extends Audited {
    * found the old one, the age of its authentication, and no more than what was left of its life.
    */
   readonly recovers?: { readonly sessionId: string; readonly recoveryDigest: string } | undefined;
+  /**
+   * Given for a session of another store. Its id is kept under `ticket` for `keepMs`, in the same
+   * step; while that ticket holds anything the result is `claimed`, with what it holds. The last
+   * use of the session was `unusedMs` ago.
+   */
+  readonly imported?: {
+    readonly ticket: string;
+    readonly keepMs: number;
+    readonly unusedMs: number;
+  };
   /** Base of the event ids of evictions. */
   readonly eventId: string;
 }

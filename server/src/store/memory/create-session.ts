@@ -71,6 +71,10 @@ export function createSession(
   if (claimed?.kind === "claim" && isLive(partition, claimed.sessionId, nowMs)) {
     return { kind: "claimed", sessionId: claimed.sessionId };
   }
+  const importedAs = command.imported && partition.tickets.read(command.imported.ticket, nowMs);
+  if (importedAs !== undefined) {
+    return { kind: "claimed", sessionId: importedAs };
+  }
   if (partition.records.has(command.sessionId)) {
     // Never adopt an id (S-02): its old record may be a revocation that must not be forgotten.
     throw new StoreUnavailableError(
@@ -177,6 +181,10 @@ function goOn(
 function add(creation: Creation): MemoryRecord {
   const { partition, command, recovered, nowMs } = creation;
   const { audit, eventId } = command;
+  if (command.imported !== undefined) {
+    const { ticket, keepMs } = command.imported;
+    partition.tickets.write(ticket, command.sessionId, nowMs + keepMs);
+  }
   if (recovered !== undefined) {
     partition.revoke(recovered, {
       end: { reason: "replaced", atMs: nowMs, initiatingEntity: "system", reasonUser: "" },
@@ -287,7 +295,7 @@ function newRecord(
     absoluteDeadlineMs: nowMs + policy.absoluteTimeoutMs,
     facts: command.facts,
     checked: dateFacts(command.checked, nowMs),
-    lastSeenAtMs: nowMs,
+    lastSeenAtMs: nowMs - (command.imported?.unusedMs ?? 0),
     updatedAtMs: nowMs,
     version: 1,
     issued: revision,

@@ -18,6 +18,7 @@ import type { Store, StoreOptions } from "../store.js";
 import { appendDenied } from "./append-denied.js";
 import { type CreateProgress, createSession } from "./create-session.js";
 import { findSessions } from "./find-sessions.js";
+import { keepTicket } from "./keep-ticket.js";
 import { listSessions } from "./list-sessions.js";
 import { measurePartition } from "./measure-partition.js";
 import { MemoryPartition } from "./partition/memory-partition.js";
@@ -224,6 +225,7 @@ class ProcessStore implements MemoryStore {
         this.#answer(() => touchSessions(this.#at(partition), uses, tenantIds)),
       read: (sessionId, precondition) =>
         this.#answer(() => readSession(this.#of(sessionId), sessionId, precondition)),
+      keepTicket: (command) => this.#answer(() => keepTicket(this.#at(command.partition), command)),
       list: (query) => this.#answer(() => listSessions(this.#ofSubject(query), query)),
       find: (query) => this.#answer(() => findSessions(this.#at(query.partition), query)),
       update: (command) => this.#answer(() => updateSession(this.#of(command.sessionId), command)),

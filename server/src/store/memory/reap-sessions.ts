@@ -21,6 +21,7 @@ export function reapSessions(partition: MemoryPartition, limit: number): number 
     reapOne(partition, record, nowMs);
   }
   partition.requests.forgetExpired(nowMs);
+  partition.tickets.forgetExpired(nowMs, limit);
   const expired = partition.audit.trim(nowMs, limit);
   partition.cutoffs.dropSetBefore(nowMs - partition.lifeMaxMs);
   return Math.max(looked, expired);

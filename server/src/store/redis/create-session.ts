@@ -89,6 +89,11 @@ function encodeCreate(command: CreateCommand): object {
   return {
     ...encodeRequest(command.request),
     claim: command.claim,
+    imported: command.imported && {
+      ticket: command.imported.ticket,
+      keep: command.imported.keepMs,
+      unused: command.imported.unusedMs,
+    },
     recovers: recovers && {
       session: recovers.sessionId,
       ...encodePrecondition({

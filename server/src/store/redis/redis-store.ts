@@ -17,6 +17,7 @@ import { createSession } from "./create-session.js";
 import { Fitness, UnfitRedisError } from "./doctor/fitness.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
 import { findSessions } from "./find-sessions.js";
+import { keepTicket } from "./keep-ticket.js";
 import { createPlainClient, parseRedisUrl, type RedisCredentials } from "./link/connection.js";
 import { EventMemory } from "./link/event-memory.js";
 import { failureReason } from "./link/failure-reason.js";
@@ -257,6 +258,7 @@ class RedisStore implements Store {
       validateBatch: (partition, commands) => validateBatch(link, { partition, commands }),
       touch: (partition, uses, tenantIds) => touchSessions(link, { partition, uses, tenantIds }),
       read: (sessionId, precondition) => readSession(link, sessionId, precondition),
+      keepTicket: (command) => keepTicket(link, command),
       list: (query) => listSessions(link, query),
       find: (query) => findSessions(link, query),
       update: (command) => updateSession(link, command),

@@ -133,6 +133,14 @@ export class FakeTransport implements Transport {
     return await settle(this.rotateReply);
   }
 
+  async exchange(): Promise<undefined> {
+    await Promise.resolve();
+  }
+
+  async revokeImported(): Promise<undefined> {
+    await Promise.resolve();
+  }
+
   async recover(call: RecoverCall): Promise<RecoverReply> {
     this.recoveries.push(call);
     return await settle(this.recoverReply);

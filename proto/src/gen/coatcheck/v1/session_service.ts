@@ -78,6 +78,36 @@ export namespace TouchMode {
   export type PEEK = typeof TouchMode.PEEK;
 }
 
+/** The answers to the import of one session. */
+export const ImportOutcome = {
+  /** UNSPECIFIED - There is none: the item has an error. */
+  UNSPECIFIED: 0,
+  /** IMPORTED - This call created it. */
+  IMPORTED: 1,
+  /** PRESENT - It was imported before and lives. It stays as it is. */
+  PRESENT: 2,
+  /** ENDED - It has ended here, or was over a limit before. Final. */
+  ENDED: 3,
+  /** EXPIRED - One of the deadlines in the request has passed. */
+  EXPIRED: 4,
+  /** OVER_LIMIT - Its subject or device is at its limit, and an import evicts nothing. Final. */
+  OVER_LIMIT: 5,
+  /** MISSING - A dry run would have created it. */
+  MISSING: 6,
+} as const;
+
+export type ImportOutcome = typeof ImportOutcome[keyof typeof ImportOutcome];
+
+export namespace ImportOutcome {
+  export type UNSPECIFIED = typeof ImportOutcome.UNSPECIFIED;
+  export type IMPORTED = typeof ImportOutcome.IMPORTED;
+  export type PRESENT = typeof ImportOutcome.PRESENT;
+  export type ENDED = typeof ImportOutcome.ENDED;
+  export type EXPIRED = typeof ImportOutcome.EXPIRED;
+  export type OVER_LIMIT = typeof ImportOutcome.OVER_LIMIT;
+  export type MISSING = typeof ImportOutcome.MISSING;
+}
+
 /** The session to create. */
 export interface CreateSessionRequest {
   /** Required, at most 128 bytes. */
@@ -810,6 +840,92 @@ export interface RecoverSessionResponse {
   evicted: string[];
   /** The end of the old session, where it cannot be recovered and has one. */
   ended: SessionEnd | undefined;
+}
+
+/** A session of another store. */
+export interface ForeignSession {
+  /** Its id there, 16 to 512 bytes. A secret: only digests of it are stored. */
+  foreignId: string;
+  /**
+   * Required: the session that it becomes, without `tenant_id`, `request_id` and
+   * `retry_secret`. `lifetime` has the deadlines of the other store.
+   */
+  session:
+    | CreateSessionRequest
+    | undefined;
+  /**
+   * The end unless it is used before, by the authority's clock. It needs
+   * `session.lifetime.idle_timeout`.
+   */
+  idleExpiresAt: Timestamp | undefined;
+}
+
+/** The sessions to import. */
+export interface ImportSessionsRequest {
+  /** Required, at most 128 bytes. */
+  tenantId: string;
+  /** At most 64. Each is answered as if it were alone. */
+  items: ForeignSession[];
+  /** Writes nothing. Limits on the number of sessions are not looked at. */
+  dryRun: boolean;
+}
+
+/** The answer for one foreign session. */
+export interface ImportResult {
+  /** UNSPECIFIED where there is an error. */
+  outcome: ImportOutcome;
+  /** Its id here, if IMPORTED or PRESENT. One that has ENDED may have one. */
+  sessionId: string;
+  /** The failure of this item. Sending it again is always safe. */
+  error: Status | undefined;
+}
+
+/** The answers to an import. */
+export interface ImportSessionsResponse {
+  /** One for each item, in order. */
+  results: ImportResult[];
+}
+
+/** The old id to exchange. */
+export interface ExchangeSessionRequest {
+  /** Required. An id that was imported for another tenant is NOT_FOUND. */
+  tenantId: string;
+  /** The session's id in the store that it was imported from. */
+  foreignId: string;
+  /** Idempotency key. A repeat is handed the same tokens. */
+  requestId: string;
+}
+
+/** The first token of an imported session. */
+export interface ExchangeSessionResponse {
+  /**
+   * The answer of the rotation. All who ask within the policy's rotation grace
+   * are handed the same token. For 30 s after that the outcome is ROTATED; later
+   * the old id has been in other hands, and the session ends, TOKEN_REUSE.
+   */
+  rotation:
+    | RotateSessionResponse
+    | undefined;
+  /** The session that the old id stands for. Empty where there is none. */
+  sessionId: string;
+}
+
+/** The old id whose user has logged out. A repeat changes nothing. */
+export interface RevokeImportedSessionRequest {
+  /** Required, at most 128 bytes. */
+  tenantId: string;
+  /** The session's id in the store that it is imported from. */
+  foreignId: string;
+}
+
+/** The end of an imported session. */
+export interface RevokeImportedSessionResponse {
+  /** The answer of the revocation. Absent where nothing was imported. */
+  revocation:
+    | RevokeSessionResponse
+    | undefined;
+  /** The session that the old id stands for. Empty where there is none. */
+  sessionId: string;
 }
 
 function createBaseCreateSessionRequest(): CreateSessionRequest {
@@ -4726,6 +4842,590 @@ export const RecoverSessionResponse: MessageFns<RecoverSessionResponse> = {
   },
 };
 
+function createBaseForeignSession(): ForeignSession {
+  return { foreignId: "", session: undefined, idleExpiresAt: undefined };
+}
+
+export const ForeignSession: MessageFns<ForeignSession> = {
+  encode(message: ForeignSession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.foreignId !== "") {
+      writer.uint32(10).string(message.foreignId);
+    }
+    if (message.session !== undefined) {
+      CreateSessionRequest.encode(message.session, writer.uint32(18).fork()).join();
+    }
+    if (message.idleExpiresAt !== undefined) {
+      Timestamp.encode(message.idleExpiresAt, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForeignSession {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForeignSession();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.foreignId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.session = CreateSessionRequest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.idleExpiresAt = Timestamp.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ForeignSession>, I>>(base?: I): ForeignSession {
+    return ForeignSession.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ForeignSession>, I>>(object: I): ForeignSession {
+    const message = createBaseForeignSession();
+    message.foreignId = object.foreignId ?? "";
+    message.session = (object.session !== undefined && object.session !== null)
+      ? CreateSessionRequest.fromPartial(object.session)
+      : undefined;
+    message.idleExpiresAt = (object.idleExpiresAt !== undefined && object.idleExpiresAt !== null)
+      ? Timestamp.fromPartial(object.idleExpiresAt)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseImportSessionsRequest(): ImportSessionsRequest {
+  return { tenantId: "", items: [], dryRun: false };
+}
+
+export const ImportSessionsRequest: MessageFns<ImportSessionsRequest> = {
+  encode(message: ImportSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    for (const v of message.items) {
+      ForeignSession.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.dryRun !== false) {
+      writer.uint32(24).bool(message.dryRun);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportSessionsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportSessionsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.items.push(ForeignSession.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.dryRun = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ImportSessionsRequest>, I>>(base?: I): ImportSessionsRequest {
+    return ImportSessionsRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ImportSessionsRequest>, I>>(object: I): ImportSessionsRequest {
+    const message = createBaseImportSessionsRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.items = object.items?.map((e) => ForeignSession.fromPartial(e)) || [];
+    message.dryRun = object.dryRun ?? false;
+    return message;
+  },
+};
+
+function createBaseImportResult(): ImportResult {
+  return { outcome: 0, sessionId: "", error: undefined };
+}
+
+export const ImportResult: MessageFns<ImportResult> = {
+  encode(message: ImportResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.outcome !== 0) {
+      writer.uint32(8).int32(message.outcome);
+    }
+    if (message.sessionId !== "") {
+      writer.uint32(18).string(message.sessionId);
+    }
+    if (message.error !== undefined) {
+      Status.encode(message.error, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.outcome = reader.int32() as any;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.sessionId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.error = Status.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ImportResult>, I>>(base?: I): ImportResult {
+    return ImportResult.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ImportResult>, I>>(object: I): ImportResult {
+    const message = createBaseImportResult();
+    message.outcome = object.outcome ?? 0;
+    message.sessionId = object.sessionId ?? "";
+    message.error = (object.error !== undefined && object.error !== null)
+      ? Status.fromPartial(object.error)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseImportSessionsResponse(): ImportSessionsResponse {
+  return { results: [] };
+}
+
+export const ImportSessionsResponse: MessageFns<ImportSessionsResponse> = {
+  encode(message: ImportSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.results) {
+      ImportResult.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportSessionsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportSessionsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.results.push(ImportResult.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ImportSessionsResponse>, I>>(base?: I): ImportSessionsResponse {
+    return ImportSessionsResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ImportSessionsResponse>, I>>(object: I): ImportSessionsResponse {
+    const message = createBaseImportSessionsResponse();
+    message.results = object.results?.map((e) => ImportResult.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseExchangeSessionRequest(): ExchangeSessionRequest {
+  return { tenantId: "", foreignId: "", requestId: "" };
+}
+
+export const ExchangeSessionRequest: MessageFns<ExchangeSessionRequest> = {
+  encode(message: ExchangeSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    if (message.foreignId !== "") {
+      writer.uint32(18).string(message.foreignId);
+    }
+    if (message.requestId !== "") {
+      writer.uint32(26).string(message.requestId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExchangeSessionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExchangeSessionRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.foreignId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.requestId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ExchangeSessionRequest>, I>>(base?: I): ExchangeSessionRequest {
+    return ExchangeSessionRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ExchangeSessionRequest>, I>>(object: I): ExchangeSessionRequest {
+    const message = createBaseExchangeSessionRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.foreignId = object.foreignId ?? "";
+    message.requestId = object.requestId ?? "";
+    return message;
+  },
+};
+
+function createBaseExchangeSessionResponse(): ExchangeSessionResponse {
+  return { rotation: undefined, sessionId: "" };
+}
+
+export const ExchangeSessionResponse: MessageFns<ExchangeSessionResponse> = {
+  encode(message: ExchangeSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.rotation !== undefined) {
+      RotateSessionResponse.encode(message.rotation, writer.uint32(10).fork()).join();
+    }
+    if (message.sessionId !== "") {
+      writer.uint32(18).string(message.sessionId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExchangeSessionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExchangeSessionResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.rotation = RotateSessionResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.sessionId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ExchangeSessionResponse>, I>>(base?: I): ExchangeSessionResponse {
+    return ExchangeSessionResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ExchangeSessionResponse>, I>>(object: I): ExchangeSessionResponse {
+    const message = createBaseExchangeSessionResponse();
+    message.rotation = (object.rotation !== undefined && object.rotation !== null)
+      ? RotateSessionResponse.fromPartial(object.rotation)
+      : undefined;
+    message.sessionId = object.sessionId ?? "";
+    return message;
+  },
+};
+
+function createBaseRevokeImportedSessionRequest(): RevokeImportedSessionRequest {
+  return { tenantId: "", foreignId: "" };
+}
+
+export const RevokeImportedSessionRequest: MessageFns<RevokeImportedSessionRequest> = {
+  encode(message: RevokeImportedSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    if (message.foreignId !== "") {
+      writer.uint32(18).string(message.foreignId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevokeImportedSessionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevokeImportedSessionRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.foreignId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RevokeImportedSessionRequest>, I>>(base?: I): RevokeImportedSessionRequest {
+    return RevokeImportedSessionRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RevokeImportedSessionRequest>, I>>(object: I): RevokeImportedSessionRequest {
+    const message = createBaseRevokeImportedSessionRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.foreignId = object.foreignId ?? "";
+    return message;
+  },
+};
+
+function createBaseRevokeImportedSessionResponse(): RevokeImportedSessionResponse {
+  return { revocation: undefined, sessionId: "" };
+}
+
+export const RevokeImportedSessionResponse: MessageFns<RevokeImportedSessionResponse> = {
+  encode(message: RevokeImportedSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revocation !== undefined) {
+      RevokeSessionResponse.encode(message.revocation, writer.uint32(10).fork()).join();
+    }
+    if (message.sessionId !== "") {
+      writer.uint32(18).string(message.sessionId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevokeImportedSessionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevokeImportedSessionResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.revocation = RevokeSessionResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.sessionId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RevokeImportedSessionResponse>, I>>(base?: I): RevokeImportedSessionResponse {
+    return RevokeImportedSessionResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RevokeImportedSessionResponse>, I>>(
+    object: I,
+  ): RevokeImportedSessionResponse {
+    const message = createBaseRevokeImportedSessionResponse();
+    message.revocation = (object.revocation !== undefined && object.revocation !== null)
+      ? RevokeSessionResponse.fromPartial(object.revocation)
+      : undefined;
+    message.sessionId = object.sessionId ?? "";
+    return message;
+  },
+};
+
 /**
  * The life of a session.
  *
@@ -4906,6 +5606,51 @@ export const SessionServiceService = {
       Buffer.from(RecoverSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RecoverSessionResponse => RecoverSessionResponse.decode(value),
   },
+  /**
+   * Takes over up to 64 sessions of another store, each once however often it is
+   * asked. They have no token until ExchangeSession hands it out.
+   */
+  importSessions: {
+    path: "/coatcheck.v1.SessionService/ImportSessions" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ImportSessionsRequest): Buffer =>
+      Buffer.from(ImportSessionsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ImportSessionsRequest => ImportSessionsRequest.decode(value),
+    responseSerialize: (value: ImportSessionsResponse): Buffer =>
+      Buffer.from(ImportSessionsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ImportSessionsResponse => ImportSessionsResponse.decode(value),
+  },
+  /**
+   * Hands out the first token of an imported session, for its old id. It is a
+   * PERIODIC rotation in which that id takes the place of the presented token.
+   */
+  exchangeSession: {
+    path: "/coatcheck.v1.SessionService/ExchangeSession" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ExchangeSessionRequest): Buffer =>
+      Buffer.from(ExchangeSessionRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ExchangeSessionRequest => ExchangeSessionRequest.decode(value),
+    responseSerialize: (value: ExchangeSessionResponse): Buffer =>
+      Buffer.from(ExchangeSessionResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ExchangeSessionResponse => ExchangeSessionResponse.decode(value),
+  },
+  /**
+   * Passes on a logout in the other store: ends the session of an old id,
+   * exchanged or not, and one that an import brings within the next hour.
+   */
+  revokeImportedSession: {
+    path: "/coatcheck.v1.SessionService/RevokeImportedSession" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RevokeImportedSessionRequest): Buffer =>
+      Buffer.from(RevokeImportedSessionRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RevokeImportedSessionRequest => RevokeImportedSessionRequest.decode(value),
+    responseSerialize: (value: RevokeImportedSessionResponse): Buffer =>
+      Buffer.from(RevokeImportedSessionResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RevokeImportedSessionResponse => RevokeImportedSessionResponse.decode(value),
+  },
 } as const;
 
 export interface SessionServiceServer extends UntypedServiceImplementation {
@@ -4947,6 +5692,21 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
    * the recovery window of its policy.
    */
   recoverSession: handleUnaryCall<RecoverSessionRequest, RecoverSessionResponse>;
+  /**
+   * Takes over up to 64 sessions of another store, each once however often it is
+   * asked. They have no token until ExchangeSession hands it out.
+   */
+  importSessions: handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
+  /**
+   * Hands out the first token of an imported session, for its old id. It is a
+   * PERIODIC rotation in which that id takes the place of the presented token.
+   */
+  exchangeSession: handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
+  /**
+   * Passes on a logout in the other store: ends the session of an old id,
+   * exchanged or not, and one that an import brings within the next hour.
+   */
+  revokeImportedSession: handleUnaryCall<RevokeImportedSessionRequest, RevokeImportedSessionResponse>;
 }
 
 export interface SessionServiceClient extends Client {
@@ -5169,6 +5929,63 @@ export interface SessionServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RecoverSessionResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Takes over up to 64 sessions of another store, each once however often it is
+   * asked. They have no token until ExchangeSession hands it out.
+   */
+  importSessions(
+    request: ImportSessionsRequest,
+    callback: (error: ServiceError | null, response: ImportSessionsResponse) => void,
+  ): ClientUnaryCall;
+  importSessions(
+    request: ImportSessionsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ImportSessionsResponse) => void,
+  ): ClientUnaryCall;
+  importSessions(
+    request: ImportSessionsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ImportSessionsResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Hands out the first token of an imported session, for its old id. It is a
+   * PERIODIC rotation in which that id takes the place of the presented token.
+   */
+  exchangeSession(
+    request: ExchangeSessionRequest,
+    callback: (error: ServiceError | null, response: ExchangeSessionResponse) => void,
+  ): ClientUnaryCall;
+  exchangeSession(
+    request: ExchangeSessionRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ExchangeSessionResponse) => void,
+  ): ClientUnaryCall;
+  exchangeSession(
+    request: ExchangeSessionRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ExchangeSessionResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Passes on a logout in the other store: ends the session of an old id,
+   * exchanged or not, and one that an import brings within the next hour.
+   */
+  revokeImportedSession(
+    request: RevokeImportedSessionRequest,
+    callback: (error: ServiceError | null, response: RevokeImportedSessionResponse) => void,
+  ): ClientUnaryCall;
+  revokeImportedSession(
+    request: RevokeImportedSessionRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RevokeImportedSessionResponse) => void,
+  ): ClientUnaryCall;
+  revokeImportedSession(
+    request: RevokeImportedSessionRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RevokeImportedSessionResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -20,6 +20,7 @@ import { ReapQueue } from "./reap-queue.js";
 import { RequestBook } from "./request-book.js";
 import { SubjectIndex } from "./subject-index.js";
 import { TenantCounts } from "./tenant-counts.js";
+import { TicketBook } from "./ticket-book.js";
 
 /** The options of one partition. */
 interface PartitionOptions {
@@ -63,6 +64,7 @@ export class MemoryPartition {
   readonly audit: MemoryAudit;
   readonly requests: RequestBook;
   readonly cutoffs = new CutoffTable();
+  readonly tickets = new TicketBook();
   readonly records = new Map<string, MemoryRecord>();
   readonly queue = new ReapQueue();
   readonly counts = new TenantCounts();

@@ -20,6 +20,7 @@ export const SCRIPT_NAMES = [
   "create_session",
   "export_audit",
   "find_sessions",
+  "keep_ticket",
   "list_sessions",
   "measure_partition",
   "pull_revocations",

@@ -1,0 +1,41 @@
+import {
+  type ExchangeSessionRequest,
+  type ExchangeSessionResponse,
+  RotateSessionRequest,
+} from "@coatcheck/proto";
+
+import { exchangeTicket, foreignDigest, foreignSecret, VOID } from "../../session/foreign-id.js";
+import { partitionOf } from "../../session/partition.js";
+import type { CallContext } from "../calls/call-context.js";
+import { enforceRules } from "../rules/field-rules.js";
+import { EXCHANGE_RULES } from "../rules/migration-rules.js";
+import { refuse, type RequestedRotation } from "../session/requested-rotation.js";
+import { rotateInPlace } from "../session/rotate-in-place.js";
+import type { SessionEnvironment } from "../session/session-environment.js";
+
+/**
+ * Hands out the first token of an imported session. The ticket only finds the session, and a
+ * rotation decides. It is a PERIODIC one, because a browser sends many requests with its old cookie
+ * before it has the first answer, and each of them needs the same token.
+ */
+export async function exchangeSession(
+  environment: SessionEnvironment,
+  request: ExchangeSessionRequest,
+  context: CallContext,
+): Promise<ExchangeSessionResponse> {
+  enforceRules(EXCHANGE_RULES, request);
+  const place = exchangeTicket(request);
+  const sessionId = (await environment.store.keepTicket(place)) ?? VOID;
+  if (sessionId === VOID) {
+    await environment.rates.countMiss({ caller: context.callerKey, sessionId: place.ticket });
+    return { sessionId, rotation: refuse("not-found", undefined) };
+  }
+  const { tenantId, requestId } = request;
+  const rotation: RequestedRotation = {
+    request: RotateSessionRequest.create({ tenantId, requestId }),
+    trigger: "periodic",
+    presented: { sessionId, partition: partitionOf(sessionId), secret: foreignSecret(request) },
+    presentedDigest: foreignDigest(request),
+  };
+  return { sessionId, rotation: await rotateInPlace(environment, rotation, context) };
+}

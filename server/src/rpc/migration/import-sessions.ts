@@ -1,0 +1,188 @@
+import {
+  CreateSessionRequest,
+  type ForeignSession,
+  ImportOutcome,
+  type ImportResult,
+  type ImportSessionsRequest,
+  InitiatingEntity,
+  RevocationReason,
+  RevokeSessionRequest,
+  type Timestamp,
+} from "@coatcheck/proto";
+
+import {
+  creationTicket,
+  exchangeTicket,
+  foreignDigest,
+  type ForeignId,
+  VOID,
+} from "../../session/foreign-id.js";
+import type { SessionPolicy } from "../../session/policy.js";
+import { afterFirstEffect } from "../../store/after-first-effect.js";
+import type { CallContext } from "../calls/call-context.js";
+import { refuseDeniedNames } from "../rules/attribute-names.js";
+import { enforceRules, type RuleTable } from "../rules/field-rules.js";
+import { IMPORT_ITEM_RULES } from "../rules/migration-rules.js";
+import {
+  buildCommand,
+  countCreation,
+  partitionFor,
+  refuseUnlessCreated,
+} from "../session/create-session.js";
+import { revokeSession } from "../session/revoke-session.js";
+import {
+  policyNameOf,
+  refuseWhileStopped,
+  type SessionEnvironment,
+} from "../session/session-environment.js";
+import { CREATION_ALLOWANCE_MS, termsOf } from "../session/terms.js";
+import { floorMillis } from "../wire/convert.js";
+
+/*
+ * ImportSessions, and the reason that each session is imported once.
+ *
+ * A session lives in the partition of its subject, and whoever has only the old cookie does not
+ * know the subject. A script touches one partition, so there are two tickets. The creation ticket
+ * is written in one step with the session and outlives it: no repeat creates another. The exchange
+ * ticket lies where the old id alone leads, and is written afterwards, by the first attempt that
+ * gets so far. Until then nobody can use the session, and every revocation reaches it.
+ */
+
+const DAY_MS = 86_400_000;
+
+/** The time for which tickets outlive the old session, which its user may keep alive between two imports. */
+const TICKET_MARGIN_MS = 30 * DAY_MS;
+
+/** The life that an old session is taken to have left at most: browsers keep no cookie for longer. */
+const FOREIGN_LIFE_MAX_MS = 400 * DAY_MS;
+
+/** A call of ImportSessions, with the rules of a new session. */
+interface ImportCall {
+  readonly environment: SessionEnvironment;
+  readonly rules: RuleTable<CreateSessionRequest>;
+  readonly request: ImportSessionsRequest;
+  readonly context: CallContext;
+}
+
+/** The import of one session. */
+interface Import extends ImportCall {
+  readonly id: ForeignId;
+  readonly session: CreateSessionRequest;
+  readonly idleExpiresAt: Timestamp | undefined;
+  /** The place of the creation ticket. */
+  readonly place: { readonly partition: number; readonly ticket: string };
+  readonly keepMs: number;
+}
+
+/** Imports one session, or says what has become of it. Rejects as CreateSession does. */
+export async function importSession(call: ImportCall, item: ForeignSession): Promise<ImportResult> {
+  enforceRules(IMPORT_ITEM_RULES, item);
+  const { environment, request } = call;
+  const { session: given = CreateSessionRequest.create(), foreignId, idleExpiresAt } = item;
+  const { tenantId } = request;
+  const leftMs = Math.min(msUntil(call, idleExpiresAt), msUntil(call, given.lifetime?.notAfter));
+  if (leftMs <= 0) return answer(ImportOutcome.EXPIRED);
+
+  const id = { tenantId, foreignId };
+  const ticket = creationTicket(id, given.subject);
+  const session = { ...given, tenantId, policy: policyNameOf(given.policy), requestId: ticket };
+  enforceRules(call.rules, session);
+  const place = { partition: partitionFor(session), ticket };
+  const keepMs = Math.min(leftMs, FOREIGN_LIFE_MAX_MS) + TICKET_MARGIN_MS;
+  const one = { ...call, id, session, idleExpiresAt, place, keepMs };
+  if (request.dryRun) return await preview(one);
+
+  const known = await environment.store.keepTicket({ ...place, keepMs });
+  const result = known === undefined ? await create(one) : await lookUp(one, known);
+  return await afterFirstEffect(publish(one, result));
+}
+
+async function preview(one: Import): Promise<ImportResult> {
+  const { store } = one.environment;
+  const known = await store.keepTicket(one.place);
+  const published = await store.keepTicket(exchangeTicket(one.id));
+  if (published !== undefined) {
+    return published === known ? await lookUp(one, known) : answer(ImportOutcome.ENDED);
+  }
+  admitTerms(one);
+  return answer(ImportOutcome.MISSING);
+}
+
+/** Finds the terms of the session, or refuses it. It evicts nothing: what is here is in use, and newer. */
+function admitTerms({ environment, session }: Import): SessionPolicy {
+  refuseDeniedNames("attributes", session.attributes, environment.deniedAttributes);
+  return { ...termsOf(environment, session), limitAction: "deny", deviceLimitAction: "deny" };
+}
+
+async function create(one: Import): Promise<ImportResult> {
+  const { environment, context, session, place, keepMs } = one;
+  const { tenantId, subject } = session;
+  refuseWhileStopped(environment);
+  const policy = admitTerms(one);
+  await environment.rates.admitCreate({ caller: context.callerKey, tenantId, subject });
+  const unusedMs = Math.max(0, policy.idleTimeoutMs - msUntil(one, one.idleExpiresAt));
+  const result = await environment.store.create(
+    {
+      ...buildCommand(session, policy, environment.clock).command,
+      tokenDigest: foreignDigest(one.id),
+      recoveryDigest: undefined,
+      request: undefined,
+      imported: { ticket: place.ticket, keepMs, unusedMs },
+      tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
+      audit: context.origin,
+    },
+    () => context.isAwaited(),
+  );
+  if (result.kind === "claimed") return await lookUp(one, result.sessionId);
+  if (result.kind === "limit-reached" || result.kind === "device-full") {
+    // For good: else it would take the room that "log out everywhere" makes.
+    const held = await environment.store.keepTicket({ ...place, keepMs, sessionId: VOID });
+    return held === VOID ? answer(ImportOutcome.OVER_LIMIT) : await lookUp(one, held);
+  }
+  const created = refuseUnlessCreated(result);
+  countCreation(environment, created);
+  return answer(ImportOutcome.IMPORTED, created.sessionId);
+}
+
+async function lookUp({ environment }: Import, sessionId = VOID): Promise<ImportResult> {
+  const record = sessionId === VOID ? undefined : await environment.store.read(sessionId);
+  return answer(
+    record?.state === "active" ? ImportOutcome.PRESENT : ImportOutcome.ENDED,
+    sessionId,
+  );
+}
+
+/**
+ * Writes the exchange ticket. Where it holds something else, the user has logged out meanwhile, or
+ * the old id has passed to another subject, who must not get the session of the first: both end.
+ */
+async function publish(one: Import, result: ImportResult): Promise<ImportResult> {
+  const { sessionId } = result;
+  const command = { ...exchangeTicket(one.id), keepMs: one.keepMs, sessionId };
+  const published = await one.environment.store.keepTicket(command);
+  if (published === sessionId) return result;
+  await end(one, published);
+  await end(one, sessionId);
+  return answer(ImportOutcome.ENDED);
+}
+
+async function end({ environment, context }: Import, sessionId = VOID): Promise<void> {
+  // Revoking what has no record any more would be an event, at every import.
+  if (sessionId === VOID || (await environment.store.read(sessionId)) === undefined) return;
+  const request = RevokeSessionRequest.create({
+    target: { $case: "sessionId", value: sessionId },
+    reason: RevocationReason.USER_LOGOUT,
+    initiatingEntity: InitiatingEntity.SYSTEM,
+  });
+  await revokeSession(environment, request, context);
+}
+
+/** The time that a session created now may have until an instant, in ms; Infinity without one. */
+function msUntil({ environment }: ImportCall, at: Timestamp | undefined): number {
+  if (at === undefined) return Infinity;
+  return Math.floor(floorMillis(at) - environment.clock.wallMs() - CREATION_ALLOWANCE_MS);
+}
+
+function answer(outcome: ImportOutcome, sessionId = VOID): ImportResult {
+  return { outcome, sessionId, error: undefined };
+}

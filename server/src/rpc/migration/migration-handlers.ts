@@ -1,0 +1,40 @@
+import { ImportResult, type SessionServiceServer, SessionServiceService } from "@coatcheck/proto";
+
+import type { CallEnvironment } from "../calls/call-environment.js";
+import { explain } from "../calls/explain.js";
+import { unary } from "../calls/unary.js";
+import { enforceRules } from "../rules/field-rules.js";
+import { IMPORT_RULES } from "../rules/migration-rules.js";
+import { timedRules } from "../rules/session-rules.js";
+import type { SessionEnvironment } from "../session/session-environment.js";
+import type { MigrationMethod } from "../session/session-service.js";
+import { toRpcStatus } from "../wire/status.js";
+import { exchangeSession } from "./exchange-session.js";
+import { importSession } from "./import-sessions.js";
+import { revokeImportedSession } from "./revoke-imported-session.js";
+
+/** Makes the handlers of `SessionService` that are about sessions of another store. */
+export function createMigrationHandlers(
+  environment: SessionEnvironment,
+  calls: CallEnvironment,
+): Pick<SessionServiceServer, MigrationMethod> {
+  const rules = timedRules(() => calls.clock.wallMs()).create;
+  function failed(error: unknown): ImportResult {
+    const told = explain(error, SessionServiceService.importSessions.path, calls.log);
+    return ImportResult.create({ error: toRpcStatus(told) });
+  }
+  return {
+    importSessions: unary(calls, async (request, context) => {
+      enforceRules(IMPORT_RULES, request);
+      const call = { environment, rules, request, context };
+      const results = request.items.map((item) => importSession(call, item).catch(failed));
+      return { results: await Promise.all(results) };
+    }),
+    exchangeSession: unary(calls, (request, context) =>
+      exchangeSession(environment, request, context),
+    ),
+    revokeImportedSession: unary(calls, (request, context) =>
+      revokeImportedSession(environment, request, context),
+    ),
+  };
+}

@@ -1,0 +1,72 @@
+import {
+  CreateSessionRequest,
+  type ExchangeSessionRequest,
+  type ForeignSession,
+  type ImportSessionsRequest,
+  type RevokeImportedSessionRequest,
+} from "@coatcheck/proto";
+
+import {
+  identifier,
+  instant,
+  itemCount,
+  plain,
+  requestId,
+  rulesOf,
+  type RuleTable,
+} from "./field-rules.js";
+import { TENANT_BYTES } from "./session-rules.js";
+
+/** Sessions in one ImportSessions: their scripts wait in Redis at once, before those of others. */
+const IMPORT_ITEMS_MAX = 64;
+
+/** An old id. A shorter one has less than 64 bits as hex, and could be guessed. */
+const FOREIGN_ID_BYTES = { bytesMin: 16, bytesMax: 512 };
+
+/** The rules of ImportSessions. */
+export const IMPORT_RULES = rulesOf<ImportSessionsRequest>({
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
+  items: [itemCount("items", (m) => m.items, IMPORT_ITEMS_MAX)],
+  // Both values have a meaning.
+  dryRun: [],
+});
+
+/** The rules of each item of ImportSessions. Its session has those of CreateSession as well. */
+export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
+  identifier("foreign_id", (m) => m.foreignId, FOREIGN_ID_BYTES),
+  plain(
+    "session",
+    "given, without tenant_id, request_id and retry_secret",
+    ({ session }) =>
+      session?.tenantId === "" && session.requestId === "" && session.retrySecret.length === 0,
+  ),
+  plain(
+    "session",
+    "without the foreign id in any field: it is a secret",
+    ({ session, foreignId }) =>
+      session === undefined ||
+      !Buffer.from(CreateSessionRequest.encode(session).finish()).includes(foreignId),
+  ),
+  instant("session.lifetime.not_after", (m) => m.session?.lifetime?.notAfter),
+  instant("idle_expires_at", (m) => m.idleExpiresAt),
+  plain(
+    "idle_expires_at",
+    "absent without session.lifetime.idle_timeout",
+    (m) => m.idleExpiresAt === undefined || m.session?.lifetime?.idleTimeout !== undefined,
+  ),
+];
+
+/** The rules of ExchangeSession. */
+export const EXCHANGE_RULES = rulesOf<ExchangeSessionRequest>({
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
+  // It comes from a cookie and is only hashed. One that cannot be imported is not found.
+  foreignId: [],
+  requestId: [requestId((m) => m.requestId)],
+});
+
+/** The rules of RevokeImportedSession. */
+export const REVOKE_IMPORTED_RULES = rulesOf<RevokeImportedSessionRequest>({
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
+  // As in an exchange.
+  foreignId: [],
+});

@@ -1,0 +1,17 @@
+import type { TicketCommand } from "../commands/keep-ticket.js";
+import type { RedisLink } from "./link/redis-link.js";
+import { toBytes } from "./reply/reply.js";
+
+/** Reads a ticket, writes one that is missing, and keeps it for longer. */
+export async function keepTicket(
+  link: RedisLink,
+  { partition, ticket, keepMs, sessionId }: TicketCommand,
+): Promise<string | undefined> {
+  const reply = await link.run("keep_ticket", {
+    partition,
+    attempt: "keep a ticket",
+    keys: [link.keys.head(partition)],
+    args: [JSON.stringify({ ticket, keep: keepMs, session: sessionId })],
+  });
+  return reply === null ? undefined : toBytes(reply).toString();
+}

@@ -1,0 +1,17 @@
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { inject } from "vitest";
+
+import { freshNamespace } from "../support/replica.js";
+import { storeUnderTest } from "../support/wrapped-store.js";
+
+// These tests put the time of their store ahead, so they share it with no others.
+storeUnderTest.create = (options) =>
+  createRedisStore({
+    ...options,
+    dangerousRedis: true,
+    commandTimeoutMs: 10_000,
+    url: inject("redisUrl"),
+    namespace: freshNamespace(),
+  });
+
+await import("../rpc/migration.test.js");
