@@ -244,7 +244,7 @@ function tellProgress(text: string): void {
 }
 
 /** Refuses an empty text, as a variable that is not set gives it: it would mean all sessions. */
-function parseName(text: string): string {
+export function parseName(text: string): string {
   if (text === "") throw new InvalidArgumentError("It must not be empty.");
   return text;
 }

@@ -8,6 +8,7 @@ import { addConfigurationCommands } from "./configuration.js";
 import { connect, type ConnectionOptions } from "./connection.js";
 import { addDoctorCommand } from "./doctor.js";
 import { CommandError, EXIT, type ExitCode } from "./exit.js";
+import { addImportCommand } from "./import.js";
 import { addIncidentCommands } from "./incident.js";
 import { addManySessionCommands } from "./many-sessions.js";
 import type { Runner } from "./operator.js";
@@ -90,6 +91,7 @@ export function createProgram(): Command {
   };
   addServeCommand(program);
   addManySessionCommands(addSessionCommands(program, run), run);
+  addImportCommand(program, run);
   addWatchCommand(program, run);
   addAdminCommands(program, run);
   addIncidentCommands(program, run);

@@ -1,0 +1,19 @@
+// `npm run bench:import`: 100,000 foreign sessions, with a kill -9 in the middle. Fails unless each
+// is imported exactly once.
+
+import { killAndResume, startImportWorld } from "../test/support/killed-import.js";
+
+const SESSIONS = 100_000;
+
+const world = await startImportWorld();
+try {
+  const startedMs = performance.now();
+  const { atKill, records, exchanged, report } = await killAndResume(world, SESSIONS);
+  console.log(`Killed after ${atKill} of ${SESSIONS} sessions. The second run said:\n${report}`);
+  console.log(
+    `${records} records, one for each subject; ${exchanged} cookies, each exchanged once`,
+  );
+  console.log(`${Math.round((performance.now() - startedMs) / 1000)} s in all`);
+} finally {
+  await world.close();
+}

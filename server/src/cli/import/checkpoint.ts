@@ -1,0 +1,62 @@
+import { hash } from "node:crypto";
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+
+import { z } from "zod";
+
+const COUNTS = z.record(z.string(), z.number());
+const PROGRESS = z.object({
+  cursors: z.record(z.string(), z.string()),
+  keys: z.number(),
+  counts: COUNTS,
+  refusals: COUNTS,
+});
+
+/** The place of an import: the keys that it looked at, its sessions by outcome, the refused by reason. */
+export type Progress = z.infer<typeof PROGRESS>;
+
+/** A checkpoint that cannot be used. */
+export class CheckpointError extends Error {
+  override readonly name = "CheckpointError";
+}
+
+/**
+ * The file that saves a stopped import from reading everything again. It holds no key and no secret,
+ * and may be lost: the authority alone sees to it that nothing is imported twice.
+ */
+export class Checkpoint {
+  readonly #path: string;
+  readonly #job: string;
+
+  /** @param job the options that decide what is imported. */
+  constructor(path: string, job: object) {
+    this.#path = path;
+    this.#job = hash("sha256", JSON.stringify(job));
+  }
+
+  /** Reads the progress; undefined where there is no file. Throws `CheckpointError` for any other file. */
+  read(): Progress | undefined {
+    if (!existsSync(this.#path)) return undefined;
+    try {
+      const file = z.object({ job: z.literal(this.#job), progress: PROGRESS });
+      return file.parse(JSON.parse(readFileSync(this.#path, "utf8"))).progress;
+    } catch {
+      throw new CheckpointError(
+        `Cannot go on from ${this.#path}: it is no checkpoint of this command line`,
+      );
+    }
+  }
+
+  /** Replaces the file as a whole. Throws `CheckpointError`. */
+  write(progress: Progress): void {
+    try {
+      writeFileSync(`${this.#path}.new`, JSON.stringify({ job: this.#job, progress }));
+      renameSync(`${this.#path}.new`, this.#path);
+    } catch {
+      throw new CheckpointError(`Cannot write ${this.#path}`);
+    }
+  }
+
+  remove(): void {
+    rmSync(this.#path, { force: true });
+  }
+}

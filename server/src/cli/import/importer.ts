@@ -1,0 +1,124 @@
+import { ForeignSession, ImportOutcome, type ImportResult } from "@coatcheck/proto";
+import { status } from "@grpc/grpc-js";
+
+import { systemClock } from "../../base/clock.js";
+import { sleep } from "../../base/sleep.js";
+import type { ForeignPage } from "../../store/redis/foreign/foreign-redis.js";
+import type { Progress } from "./checkpoint.js";
+import { UnreadableError } from "./fields.js";
+import { type Mapping, mapRecord } from "./mapping.js";
+
+/** The sessions that `coatcheck import` sends in one call: as many as ImportSessions takes. */
+const BATCH_ITEMS_MAX = 64;
+
+/** The bytes of these: well below the largest request, and far above the largest session. */
+const BATCH_BYTES_MAX = 49_152;
+
+/** The attempts in a row, a second apart, in which an import gets nothing in: several windows of a rate. */
+const FRUITLESS_ATTEMPTS_MAX = 60;
+
+const RETRY_MS = 1000;
+
+const PASSING: ReadonlySet<number> = new Set([status.UNAVAILABLE, status.RESOURCE_EXHAUSTED]);
+const REFUSED: number = status.INVALID_ARGUMENT;
+
+const OUTCOMES = new Map<number, string>(
+  Object.entries(ImportOutcome).map(([name, outcome]) => [outcome, name.toLowerCase()]),
+);
+
+/** An authority that takes no more sessions. */
+export class ImportStoppedError extends Error {
+  override readonly name = "ImportStoppedError";
+}
+
+/** The parts of an import. */
+interface ImporterOptions {
+  readonly mapping: Mapping;
+  /** Sessions in a second. */
+  readonly rate: number;
+  /** Calls ImportSessions. */
+  readonly send: (items: ForeignSession[]) => Promise<readonly ImportResult[]>;
+}
+
+/** Brings pages of foreign sessions to the authority, at a rate, and counts what came of them. */
+export class Importer {
+  readonly progress: Progress;
+  readonly #options: ImporterOptions;
+  #nextCallAtMs = 0;
+
+  constructor(options: ImporterOptions, from: Progress | undefined) {
+    this.#options = options;
+    this.progress = from ?? { cursors: {}, keys: 0, counts: {}, refusals: {} };
+  }
+
+  /** Resolves once each session of the page has its answer. Rejects with `ImportStoppedError`, or as `send` does. */
+  async take(page: ForeignPage): Promise<void> {
+    const itemsMax = Math.min(BATCH_ITEMS_MAX, this.#options.rate);
+    let batch: ForeignSession[] = [];
+    let bytes = 0;
+    for (const { item, size } of this.#itemsOf(page)) {
+      if (batch.length === itemsMax || bytes + size > BATCH_BYTES_MAX) {
+        await this.#deliver(batch);
+        [batch, bytes] = [[], 0];
+      }
+      batch.push(item);
+      bytes += size;
+    }
+    await this.#deliver(batch);
+    this.progress.cursors = page.cursors;
+    this.progress.keys += page.keys;
+  }
+
+  #itemsOf({ records }: ForeignPage): { item: ForeignSession; size: number }[] {
+    return records.flatMap((record) => {
+      try {
+        const item = mapRecord(record, this.#options.mapping);
+        if (typeof item === "string") {
+          raise(this.progress.counts, item);
+          return [];
+        }
+        const size = ForeignSession.encode(item).finish().length;
+        if (size <= BATCH_BYTES_MAX) return [{ item, size }];
+        this.#refuse(`more than ${BATCH_BYTES_MAX} bytes are mapped`);
+      } catch (error) {
+        if (!(error instanceof UnreadableError)) throw error;
+        this.#refuse(error.message);
+      }
+      return [];
+    });
+  }
+
+  async #deliver(batch: ForeignSession[]): Promise<void> {
+    let open = batch;
+    let fruitless = 0;
+    while (open.length > 0) {
+      const waitMs = this.#nextCallAtMs - systemClock.monotonicMs();
+      if (waitMs > 0) await sleep(waitMs);
+      this.#nextCallAtMs = systemClock.monotonicMs() + (1000 * open.length) / this.#options.rate;
+      const results = await this.#options.send(open);
+      const mayWait = fruitless < FRUITLESS_ATTEMPTS_MAX;
+      const isSettled = results.map((result) => this.#settle(result, mayWait));
+      fruitless = isSettled.includes(true) ? 0 : fruitless + 1;
+      open = open.filter((_item, index) => isSettled[index] !== true);
+      if (open.length > 0) await sleep(RETRY_MS);
+    }
+  }
+
+  /** Counts a result; false where its item has to be sent again. */
+  #settle({ outcome, error }: ImportResult, mayWait: boolean): boolean {
+    if (error === undefined) raise(this.progress.counts, OUTCOMES.get(outcome) ?? "unknown");
+    else if (error.code === REFUSED) this.#refuse(error.message);
+    else if (mayWait && PASSING.has(error.code)) return false;
+    else throw new ImportStoppedError(`Cannot go on with the import: ${error.message}`);
+    return true;
+  }
+
+  #refuse(reason: string): void {
+    raise(this.progress.counts, "refused");
+    raise(this.progress.refusals, reason);
+  }
+}
+
+function raise(counts: Record<string, number>, name: string): void {
+  counts[name] = (counts[name] ?? 0) + 1;
+}

@@ -1,0 +1,209 @@
+import {
+  FindSessionsRequest,
+  type ForeignSession,
+  type ImportResult,
+  SessionState,
+} from "@coatcheck/proto";
+import { type Command, InvalidArgumentError, Option } from "commander";
+
+import { silentLog } from "../../base/log.js";
+import { parseDuration } from "../../configuration/duration.js";
+import { redisCredentials } from "../../configuration/redis-credentials.js";
+import { ForeignRedis, ForeignRedisError } from "../../store/redis/foreign/foreign-redis.js";
+import { parseRedisUrl } from "../../store/redis/link/connection.js";
+import { Checkpoint, CheckpointError, type Progress } from "../import/checkpoint.js";
+import { FORMATS } from "../import/formats.js";
+import { Importer, ImportStoppedError } from "../import/importer.js";
+import { FACTS, type Mapping } from "../import/mapping.js";
+import { ProgressBar } from "../import/progress-bar.js";
+import { parseCount } from "./audit.js";
+import { call } from "./connection.js";
+import { CommandError, EXIT } from "./exit.js";
+import { parseName } from "./many-sessions.js";
+import type { Operator, Runner } from "./operator.js";
+
+interface ImportOptions extends Mapping {
+  readonly from: string;
+  readonly fromPasswordFile?: string;
+  readonly fromCa?: string;
+  readonly prefix?: string;
+  readonly rate: number;
+  readonly checkpoint?: string;
+  readonly dryRun?: boolean;
+  readonly compare?: boolean;
+}
+
+interface Job extends ImportOptions {
+  readonly tenantId: string;
+}
+
+type Paths = Readonly<Record<string, string>>;
+
+/** Sessions in a second: half of what one caller may create for a tenant by default. */
+const DEFAULT_RATE = 250;
+
+/** Adds `import`: it reads the Redis of another session store, and calls the authority. */
+export function addImportCommand(program: Command, run: Runner): void {
+  program
+    .command("import <tenant>")
+    .description("take over the sessions of another store's Redis, each once")
+    .requiredOption("--from <url>", "that Redis, without its password")
+    .option("--from-password-file <file>", "its password")
+    .option("--from-ca <file>", "who signed its certificate")
+    .addOption(
+      new Option("--format <format>", "its layout")
+        .choices(Object.keys(FORMATS))
+        .makeOptionMandatory(),
+    )
+    .option("--prefix <prefix>", "what its keys have before the id, if not the format's")
+    .option("--map <fact=path>", `where to find ${FACTS.join(", ")}`, parseFact)
+    .option("--attribute <name=path>", "copy this value; a name alone is its own path", parsePath)
+    .option(
+      "--sliding <duration>",
+      "each use renews the TTL to this; else it is the end",
+      parseSliding,
+    )
+    .option("--unless <path>", "leave out the sessions that have this value")
+    .option("--anonymous", "also sessions without a subject")
+    .option("--policy <policy>", "their policy")
+    .option("--client <client-id>", "their client")
+    .option("--origin <origin>", "their origin, one for each store", parseName, "import")
+    .option("--rate <count>", "at most so many in a second", parseCount, DEFAULT_RATE)
+    .addOption(
+      new Option("--checkpoint <file>", "keep the place there, and go on from it").conflicts([
+        "dryRun",
+        "compare",
+      ]),
+    )
+    .option("--dry-run", "only say what would happen")
+    .option("--compare", "only compare both stores, and fail where they differ")
+    .action(async (tenantId: string, options: ImportOptions) => {
+      await run(async (operator) => {
+        await importSessions(operator, { ...options, tenantId }).catch(explain);
+      });
+    });
+}
+
+async function importSessions(operator: Operator, job: Job): Promise<void> {
+  const { connection, print } = operator;
+  const isComparing = job.compare === true;
+  const request = { tenantId: job.tenantId, dryRun: isComparing || job.dryRun === true };
+  const method = connection.sessions.importSessions.bind(connection.sessions);
+  const onlyHere = isComparing ? await findImported(operator, job) : new Set<string>();
+  const liveHere = onlyHere.size;
+  const { counts, refusals } = await walk(job, async (items) => {
+    const { results } = await call(connection, method, { ...request, items });
+    for (const { sessionId } of results) onlyHere.delete(sessionId);
+    return results;
+  });
+
+  const found = Object.values(counts).reduce((sum, count) => sum + count, 0);
+  print.one({
+    found,
+    ...counts,
+    refusals: Object.entries(refusals).map(([reason, count]) => `${count}: ${reason}`),
+    ...(isComparing ? { live_here: liveHere, only_here: [...onlyHere] } : {}),
+  });
+  const { refused = 0, missing = 0, anonymous = 0 } = counts;
+  if (found === anonymous) {
+    throw new CommandError(
+      EXIT.failed,
+      "Found no session with a subject: see --format, --prefix and --map",
+    );
+  }
+  if (refused > 0) throw new CommandError(EXIT.failed, `Refused: ${refused} of ${found} sessions`);
+  if (isComparing && missing + onlyHere.size > 0) {
+    throw new CommandError(
+      EXIT.failed,
+      `The stores differ: ${missing} missing, ${onlyHere.size} only here`,
+    );
+  }
+}
+
+async function walk(
+  job: Job,
+  send: (items: ForeignSession[]) => Promise<ImportResult[]>,
+): Promise<Progress> {
+  // An import may go on at another rate.
+  const checkpoint =
+    job.checkpoint === undefined ? undefined : new Checkpoint(job.checkpoint, { ...job, rate: 0 });
+  const importer = new Importer({ mapping: job, rate: job.rate, send }, checkpoint?.read());
+  const { progress } = importer;
+  const { type, prefix } = FORMATS[job.format];
+  const source = sourceOf(job);
+  let bar: ProgressBar | undefined;
+  try {
+    bar = new ProgressBar(await source.open());
+    for await (const page of source.walk(
+      { type, prefix: job.prefix ?? prefix },
+      progress.cursors,
+    )) {
+      await importer.take(page);
+      checkpoint?.write(progress);
+      bar.show(progress.keys);
+    }
+  } finally {
+    bar?.end();
+    source.close();
+  }
+  checkpoint?.remove();
+  return progress;
+}
+
+/** Lists the ids of the live sessions that came from this store. */
+async function findImported(
+  { connection }: Operator,
+  { tenantId, origin }: Job,
+): Promise<Set<string>> {
+  const search = connection.admin.findSessions.bind(connection.admin);
+  const request = FindSessionsRequest.create({
+    tenantId,
+    origin,
+    state: SessionState.ACTIVE,
+    pageSize: 256,
+  });
+  const ids = new Set<string>();
+  let pageToken = "";
+  do {
+    const page = await call(connection, search, { ...request, pageToken });
+    for (const { sessionId } of page.sessions) ids.add(sessionId);
+    pageToken = page.nextPageToken;
+  } while (pageToken !== "");
+  return ids;
+}
+
+function sourceOf({ from, fromPasswordFile: passwordPath, fromCa: caPath }: Job): ForeignRedis {
+  try {
+    const target = parseRedisUrl(from);
+    if ((target.password ?? "") === "") {
+      return new ForeignRedis(target, redisCredentials({ passwordPath, caPath }, silentLog));
+    }
+  } catch (error) {
+    throw new CommandError(EXIT.usage, error instanceof Error ? error.message : "");
+  }
+  throw new CommandError(EXIT.usage, "Cannot take a password in --from: give --from-password-file");
+}
+
+function explain(error: unknown): never {
+  if (error instanceof CheckpointError) throw new CommandError(EXIT.usage, error.message);
+  if (error instanceof ForeignRedisError) throw new CommandError(EXIT.unavailable, error.message);
+  if (error instanceof ImportStoppedError) throw new CommandError(EXIT.failed, error.message);
+  throw error;
+}
+
+function parsePath(text: string, before: Paths | undefined): Paths {
+  const [, name, path] = /^([^=]+)(?:=(.+))?$/.exec(text) ?? [];
+  if (name === undefined) throw new InvalidArgumentError("It must look like name=path.");
+  return { ...before, [name]: path ?? name };
+}
+
+function parseFact(text: string, before: Paths | undefined): Paths {
+  if (FACTS.some((fact) => text.startsWith(`${fact}=`))) return parsePath(text, before);
+  throw new InvalidArgumentError(`It must be one of ${FACTS.join(", ")}, then = and a path.`);
+}
+
+function parseSliding(text: string): number {
+  const slidingMs = parseDuration(text);
+  if (slidingMs >= 1000) return slidingMs;
+  throw new InvalidArgumentError("It must be a duration of at least 1s, such as 30m.");
+}

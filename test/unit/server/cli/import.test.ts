@@ -1,0 +1,181 @@
+import { Importer } from "#server/cli/import/importer.js";
+import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
+import { millisToTimestamp } from "#server/rpc/wire/convert.js";
+import { type ForeignSession, ImportOutcome, ImportResult } from "@coatcheck/proto";
+import { status } from "@grpc/grpc-js";
+import { describe, expect, it } from "vitest";
+
+import { JAVA } from "./java-values.js";
+
+const USED_MS = 1_800_000_000_000;
+const TTL_ENDS_MS = USED_MS + 2_100_000;
+const TTL_ENDS = millisToTimestamp(TTL_ENDS_MS);
+const CONTEXT = "sessionAttr:SPRING_SECURITY_CONTEXT";
+
+function map(value: string | Record<string, Buffer>, mapping: Partial<Mapping> = {}) {
+  const bytes = typeof value === "string" ? Buffer.from(value) : value;
+  return mapRecord(
+    { id: "old", value: bytes, expiresAtMs: TTL_ENDS_MS },
+    { format: "json", origin: "import", ...mapping },
+  );
+}
+
+function hash(fields: Record<string, string>, encoding: BufferEncoding = "utf8") {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, text]) => [name, Buffer.from(text, encoding)]),
+  );
+}
+
+function spring(fields: Record<string, string> = {}) {
+  const usual = {
+    lastAccessedTime: JAVA.instant,
+    maxInactiveInterval: JAVA.halfAnHour,
+    [CONTEXT]: JAVA.loggedIn,
+    "sessionAttr:theme": JAVA.text,
+  };
+  return map(hash({ ...usual, ...fields }, "base64"), {
+    format: "spring",
+    attribute: { theme: "sessionAttr:theme" },
+  });
+}
+
+describe("the mapping of a foreign session", () => {
+  it("copies what is named and nothing else, and ends with the TTL", () => {
+    expect(
+      map('{"userId":123,"name":"Alice","data":{"cart":[1]}}', {
+        attribute: { cart: "data.cart", none: "constructor" },
+      }),
+    ).toMatchObject({
+      idleExpiresAt: undefined,
+      session: {
+        subject: "123",
+        attributes: new Map([["cart", "[1]"]]),
+        lifetime: { notAfter: TTL_ENDS },
+      },
+    });
+  });
+
+  it.each([
+    "2024-11-24",
+    "1732406400",
+    "1732406400000",
+    "2024-11-24 01:00:00.000123 +0100 CET m=+3.14",
+  ])("reads the instant %s in a hash", (at) => {
+    expect(
+      map(hash({ user_id: "007", at }), { format: "hash", map: { authenticated_at: "at" } }),
+    ).toMatchObject({
+      session: { subject: "007", authenticatedAt: { seconds: 1_732_406_400n } },
+    });
+  });
+
+  it("takes the TTL of connect-redis, and not the cookie that a touch left as it was", () => {
+    const value = '{"cookie":{"expires":"2020-01-01T00:00:00.000Z"},"passport":{"user":"ada"}}';
+
+    expect(map(value, { format: "connect-redis", sliding: 60_000 })).toMatchObject({
+      idleExpiresAt: TTL_ENDS,
+      session: { subject: "ada", lifetime: { idleTimeout: { seconds: 60n }, notAfter: undefined } },
+    });
+  });
+
+  it("leaves out who is not logged in, and who is here already", () => {
+    expect(map('{"user_id":null}')).toBe("anonymous");
+    expect(map("{}", { anonymous: true })).toMatchObject({ session: { subject: "" } });
+    expect(map('{"user_id":1,"moved":true}', { unless: "moved" })).toBe("skipped");
+    expect(spring({ [CONTEXT]: JAVA.notAuthenticated })).toBe("anonymous");
+    expect(spring({ [CONTEXT]: "" })).toBe("anonymous");
+  });
+
+  it.each(['{"user_id":9007199254740993}', '{"user_id":{"id":1}}', "{"])("refuses %s", (value) => {
+    expect(() => map(value)).toThrow("is neither");
+  });
+
+  it("reads Spring's Java objects, and its own deadline in place of the later TTL", () => {
+    expect(spring()).toMatchObject({
+      idleExpiresAt: millisToTimestamp(USED_MS + 1_800_000),
+      session: {
+        subject: "ada",
+        attributes: new Map([["theme", "dark"]]),
+        lifetime: { idleTimeout: { seconds: 1800n } },
+      },
+    });
+    expect(spring({ maxInactiveInterval: JAVA.zero })).toMatchObject({
+      session: { lifetime: { notAfter: { seconds: 0n } } },
+    });
+    expect(spring({ maxInactiveInterval: JAVA.never })).toMatchObject({
+      session: { lifetime: { notAfter: TTL_ENDS } },
+    });
+    expect(() => spring({ "sessionAttr:theme": JAVA.loggedIn })).toThrow("has a Java object");
+  });
+
+  it("reads Spring's JSON", () => {
+    const context = '{"authentication":{"authenticated":true,"principal":"ada"}}';
+    const fields = hash({
+      lastAccessedTime: String(USED_MS),
+      maxInactiveInterval: "60",
+      [CONTEXT]: context,
+    });
+
+    expect(map(fields, { format: "spring" })).toMatchObject({
+      idleExpiresAt: millisToTimestamp(USED_MS + 60_000),
+      session: { subject: "ada" },
+    });
+  });
+});
+
+describe("an importer", () => {
+  const value = Buffer.from('{"user_id":1}');
+  const records = Array.from({ length: 65 }, (_, index) => ({
+    id: String(index),
+    value,
+    expiresAtMs: undefined,
+  }));
+  const page = { records, keys: 65, cursors: { run: "7" } };
+
+  /** An importer whose first items fail with these codes, and the sizes of its calls. */
+  function importerWith(codes: status[]) {
+    const sizes: number[] = [];
+    async function send(items: ForeignSession[]): Promise<ImportResult[]> {
+      sizes.push(items.length);
+      const answers = items.map(() => codes.shift());
+      return await Promise.resolve(
+        answers.map((code) =>
+          ImportResult.create(
+            code === undefined ? { outcome: ImportOutcome.IMPORTED } : { error: { code } },
+          ),
+        ),
+      );
+    }
+    return {
+      sizes,
+      importer: new Importer(
+        { mapping: { format: "json", origin: "" }, rate: 320, send },
+        undefined,
+      ),
+    };
+  }
+
+  it("keeps to its rate", async () => {
+    const startedMs = performance.now();
+
+    await importerWith([]).importer.take(page);
+
+    // A fifth of a second for the first 64, by timers that round.
+    expect(performance.now() - startedMs).toBeGreaterThan(190);
+  });
+
+  it("sends again what there was no room for, and not what is wrong", async () => {
+    const { importer, sizes } = importerWith([status.RESOURCE_EXHAUSTED, status.INVALID_ARGUMENT]);
+
+    await importer.take(page);
+
+    expect(sizes).toEqual([64, 1, 1]);
+    expect(importer.progress.counts).toEqual({ imported: 64, refused: 1 });
+  });
+
+  it("does not move past a page that failed", async () => {
+    const { importer } = importerWith([status.INTERNAL]);
+
+    await expect(importer.take(page)).rejects.toThrow("Cannot go on");
+    expect(importer.progress.cursors).toEqual({});
+  });
+});
