@@ -29,6 +29,7 @@ export type {
 } from "./mutating/mutation-options.js";
 export type {
   CreatedSession,
+  Exchange,
   Recovery,
   Revocation,
   Rotation,

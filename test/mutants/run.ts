@@ -182,9 +182,12 @@ async function judgeByTests(
 ): Promise<Verdict> {
   const run = { tree, tests: mutant.tests, redisUrl, msMax: MUTANT_MS_MAX, options: IMPATIENT };
   const verdict = await withMutant(tree, mutant, async () => await judgeRun(run, mutant));
-  if (verdict.kind !== "killed" || verdict.isOnlyLate !== true) return verdict;
-  const { titles } = await runTests(run);
-  if (verdict.by.some((title) => !titles.includes(title))) return verdict;
+  if (verdict.kind === "killed" && verdict.isOnlyLate === true) {
+    const { titles } = await runTests(run);
+    if (verdict.by.some((title) => !titles.includes(title))) return verdict;
+  } else if (verdict.kind !== "broken") {
+    return verdict;
+  }
   const patient = { ...run, msMax: UNTOUCHED_MS_MAX, options: [] };
   return await withMutant(tree, mutant, async () => await judgeRun(patient, mutant));
 }

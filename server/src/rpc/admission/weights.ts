@@ -52,6 +52,10 @@ export const WEIGHTS: {
   // One script in each of 16 partitions.
   revokeTenantSessions: 16,
   recoverSession: 1,
+  // Tickets are read and written by scripts of their own.
+  importSessions: { of: "items", each: 2 },
+  exchangeSession: 2,
+  revokeImportedSession: 2,
   syncRevocations: 1,
   // Each day is read in 16 partitions, one after the other.
   getStats: { of: "days", each: 4, otherwise: 0 },

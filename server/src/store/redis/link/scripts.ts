@@ -21,6 +21,7 @@ export const SCRIPT_NAMES = [
   "export_archive",
   "export_audit",
   "find_sessions",
+  "keep_ticket",
   "list_sessions",
   "measure_partition",
   "pull_revocations",
