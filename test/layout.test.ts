@@ -14,7 +14,7 @@ const WORKSPACES: readonly Workspace[] = ["server", "client"];
 
 const FILES_MAX = 16;
 /** Folders with a file for each operation, of the store or of the session service: one stem, one file. */
-const OPERATIONS_MAX = 21;
+const OPERATIONS_MAX = 22;
 const OPERATION_FOLDERS = ["store/commands", "store/memory", "store/redis", "rpc/session"];
 const LINES_MAX = 350;
 

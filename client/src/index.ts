@@ -18,6 +18,7 @@ export type {
   GetOptions,
   LifetimeOptions,
   ListOptions,
+  RecoverOptions,
   RequestOptions,
   RevokeOptions,
   RevokeSubjectOptions,
@@ -61,6 +62,7 @@ export type { EventTarget, RevocationEvent } from "./base/event.js";
 export type { Randomness } from "./base/random.js";
 export type { Revision } from "./base/revision.js";
 export type {
+  AttributeVersion,
   BindingField,
   BindingMode,
   BindingPolicy,

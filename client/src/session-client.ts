@@ -2,7 +2,7 @@ import { SessionAuthorityError } from "./base/errors.js";
 import type { RevocationEvent } from "./base/event.js";
 import { instantOf } from "./base/instant.js";
 import type { Revision } from "./base/revision.js";
-import type { Session } from "./base/session.js";
+import type { AttributeVersion, Session } from "./base/session.js";
 import { Token, type TokenLike } from "./base/token.js";
 import type { Changes } from "./cache/log-follower.js";
 import { ValidationCache } from "./cache/validation-cache.js";
@@ -12,7 +12,7 @@ import type {
   CreateOptions,
   GetOptions,
   ListOptions,
-  RequestOptions,
+  RecoverOptions,
   RevokeOptions,
   RevokeSubjectOptions,
   RevokeTenantOptions,
@@ -79,6 +79,8 @@ export interface SessionClient extends AsyncDisposable {
   create(options: CreateOptions): Promise<CreatedSession>;
   /** Reads a session of the tenant, live or ended, from the authority. */
   get(sessionId: string, options?: GetOptions): Promise<Session>;
+  /** Reads the attributes before the last updates, newest first, where the policy keeps them. */
+  history(sessionId: string, options?: GetOptions): Promise<readonly AttributeVersion[]>;
   /** Lists a subject's live sessions, oldest first, from the authority. */
   list(subject: string, options?: ListOptions): Promise<SessionPage>;
   /** Changes the attributes of a live session of the tenant. */
@@ -86,7 +88,7 @@ export interface SessionClient extends AsyncDisposable {
   /** Replaces a token. If it may not be replaced, that is an answer and no error. */
   rotate(token: TokenLike, options: RotateOptions): Promise<Rotation>;
   /** Continues a session that ended by idleness as a new one, once. A refusal is an answer. */
-  recover(recoveryToken: TokenLike, options?: RequestOptions): Promise<Recovery>;
+  recover(recoveryToken: TokenLike, options?: RecoverOptions): Promise<Recovery>;
   /** Ends one session of the tenant. When it resolves, this client no longer accepts it. */
   revoke(target: RevokeTarget, options?: RevokeOptions): Promise<Revocation>;
   /** Ends a subject's sessions: all, all but one, or those of one device. */
@@ -224,6 +226,10 @@ class AuthorityClient implements SessionClient {
     return await this.#open(async () => await this.#mutations.get(sessionId, options));
   }
 
+  async history(sessionId: string, options: GetOptions = {}): Promise<readonly AttributeVersion[]> {
+    return await this.#open(async () => await this.#mutations.history(sessionId, options));
+  }
+
   async list(subject: string, options: ListOptions = {}): Promise<SessionPage> {
     return await this.#open(async () => await this.#mutations.list(subject, options));
   }
@@ -236,7 +242,7 @@ class AuthorityClient implements SessionClient {
     return await this.#open(async () => await this.#mutations.rotate(token, options));
   }
 
-  async recover(recoveryToken: TokenLike, options: RequestOptions = {}): Promise<Recovery> {
+  async recover(recoveryToken: TokenLike, options: RecoverOptions = {}): Promise<Recovery> {
     return await this.#open(async () => await this.#mutations.recover(recoveryToken, options));
   }
 

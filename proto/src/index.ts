@@ -14,3 +14,4 @@ export { Duration } from "./gen/google/protobuf/duration.js";
 export { Timestamp } from "./gen/google/protobuf/timestamp.js";
 export { ErrorInfo, RetryInfo } from "./gen/google/rpc/error_details.js";
 export { Status } from "./gen/google/rpc/status.js";
+export { selectAttributes } from "./select-attributes.js";

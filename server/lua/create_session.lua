@@ -53,6 +53,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/liveness.lua
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
+-- @include lib/version.lua
 -- @include lib/token_slots.lua
 -- @include lib/token_family.lua
 -- @include lib/usable_token.lua
@@ -238,7 +239,7 @@ local kept_until = absolute + math.max(command.retention, command.window)
 local fields = {
   'state', 'A', 'token', command.token, 'tenant', command.tenant, 'client', command.client,
   'subject', command.subject, 'issued', issued, 'created', text(created), 'absolute', text(absolute),
-  'idle', text(command.idle), 'last', text(now), 'touch', text(command.touch), 'version', '1',
+  'idle', text(command.idle), 'last', text(now), 'touch', text(command.touch), 'version', version_text(1, ARGV[4]),
   'updated', text(now), 'tenant_id', command.tenant_id, 'grace', text(command.grace),
   'retention', text(command.retention), 'family', write_family(place(), command.token),
 }

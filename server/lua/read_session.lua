@@ -3,10 +3,11 @@
 --
 -- KEYS[1]  head
 -- KEYS[2]  session
--- ARGV[1]  JSON: precondition (absent: none)
+-- ARGV[1]  JSON: precondition (absent: none), history (true: with it)
 --
 -- Returns the record packed as lib/session.lua says, or nil where there is none or it
--- does not meet the precondition.
+-- does not meet the precondition. With `history` a list: the record, and its history as
+-- update_session.lua packs it.
 
 -- @include lib/base.lua
 -- @include lib/liveness.lua
@@ -14,9 +15,11 @@
 -- @include lib/session.lua
 -- @include lib/precondition.lua
 
+local command = cjson.decode(ARGV[1])
 local s = load_session(KEYS[2])
 require_head(s and cutoff_fields(s) or {})
-if not s or is_foreign(s, cjson.decode(ARGV[1]).precondition) then
+if not s or is_foreign(s, command.precondition) then
   return false
 end
-return pack_record(s, judge(s))
+local record = pack_record(s, judge(s))
+return command.history and { record, redis.call('HGET', s.key, 'history') or '' } or record

@@ -34,6 +34,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/liveness.lua
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
+-- @include lib/version.lua
 -- @include lib/token_slots.lua
 -- @include lib/token_family.lua
 -- @include lib/usable_token.lua
@@ -129,7 +130,7 @@ else
 end
 if command.version then
   s.facts, s.version = ARGV[4], s.version + 1
-  redis.call('HSET', s.key, 'facts', s.facts, 'version', text(s.version), 'aal', text(command.aal), 'amr', command.amr)
+  redis.call('HSET', s.key, 'facts', s.facts, 'version', version_text(s.version, s.facts), 'aal', text(command.aal), 'amr', command.amr)
   if command.auth then
     s.auth = math.max(0, now - command.auth)
     redis.call('HSET', s.key, 'auth', text(s.auth))

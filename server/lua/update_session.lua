@@ -5,7 +5,7 @@
 -- KEYS[2]  session
 -- ARGV[1…2]  as lib/log.lua says
 -- ARGV[3]  JSON: partition, request, arguments, event; precondition (absent: none),
---          version (expected), invalidate
+--          version (expected), invalidate, history (the earlier versions to keep)
 -- ARGV[4]  the new facts; absent where nothing changes
 --
 -- Returns {status, …}
@@ -27,9 +27,27 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/liveness.lua
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
+-- @include lib/version.lua
 -- @include lib/precondition.lua
 -- @include lib/changed.lua
 -- @include lib/request.lua
+
+-- Puts the facts that are about to be replaced before the earlier ones, and drops the oldest. An
+-- entry is its version, its instant, the length of its facts, and these.
+local function keep_history(s, most)
+  if most == 0 then
+    redis.call('HDEL', s.key, 'history')
+    return
+  end
+  local earlier = redis.call('HGET', s.key, 'history') or ''
+  local kept, bytes = 1, 0
+  while kept < most and bytes < #earlier do
+    local _, _, length, facts_at = struct.unpack('<ddI4', earlier, bytes + 1)
+    kept, bytes = kept + 1, facts_at - 1 + length
+  end
+  local entry = struct.pack('<ddI4', s.version, s.updated, #s.facts) .. s.facts
+  redis.call('HSET', s.key, 'history', entry .. string.sub(earlier, 1, bytes))
+end
 
 local s = load_session(KEYS[2])
 require_head(s and cutoff_fields(s) or {})
@@ -62,8 +80,9 @@ if command.invalidate then
   revision = append_changed(s, command.event, nil)
 end
 audit_session(s, { id = command.event, rev = revision })
+keep_history(s, command.history)
 s.facts, s.version, s.updated = ARGV[4], s.version + 1, now
-redis.call('HSET', s.key, 'facts', s.facts, 'version', text(s.version), 'updated', text(now))
+redis.call('HSET', s.key, 'facts', s.facts, 'version', version_text(s.version, s.facts), 'updated', text(now))
 redis.call('HSET', head_key, 'now', text(now))
 remember('update', { revision })
 return { 'UPDATED', revision, pack_record(s, nil) }

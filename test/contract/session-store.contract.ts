@@ -19,6 +19,7 @@ import { describeReplace } from "./facts/replace-session.js";
 import { describeRevokeDevice } from "./facts/revoke-device.js";
 import { describeRevokeScope } from "./facts/revoke-scope.js";
 import { describeRevoke } from "./facts/revoke-session.js";
+import { describeRewrite } from "./facts/rewrite-session.js";
 import { describeRotate } from "./facts/rotate-session.js";
 import { describeIncident } from "./facts/set-incident.js";
 import { describeSettle } from "./facts/settle-sessions.js";
@@ -51,6 +52,7 @@ export function describeSessionStore(
     describeList(fact);
     describeFind(fact);
     describeUpdate(fact);
+    describeRewrite(fact);
     describeRotate(fact);
     describeReplace(fact);
     describeRecover(fact);

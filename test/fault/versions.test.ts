@@ -54,6 +54,18 @@ describe.skipIf(build === undefined)("two builds of different age", () => {
     await doAll(connect(sdkOfToday, address), connect(sdkOfBefore, address));
   });
 
+  it("this SDK filters attributes itself at an authority of before, and is told no history", async () => {
+    const client = connect(sdkOfToday, authorityOfBefore.address);
+    const { session } = await client.create({ subject: "eve", attributes: { "a/b": "1", c: "2" } });
+
+    const { attributes } = await client.get(session.sessionId, { prefix: "a/" });
+
+    expect([...attributes.keys()]).toEqual(["a/b"]);
+    await expect(client.history(session.sessionId)).rejects.toMatchObject({
+      reason: "not-implemented",
+    });
+  });
+
   it("this SDK changes no session of another owner at an authority that compares none", async () => {
     const acme = connect(sdkOfToday, authorityOfBefore.address);
     const globex = connect(sdkOfToday, authorityOfBefore.address, "globex");

@@ -37,10 +37,15 @@ const METHODS = {
 /**
  * The effect of a method on the data: nothing that the trail has, or a change, with a
  * call that makes one. `uses`: the last use of a session is no event. `refusals`: they are
- * in the trail of refused calls, a moment later (refusals.test.ts).
+ * in the trail of refused calls, a moment later (refusals.test.ts). `encodes`: the same data in
+ * other bytes.
  */
 type Effect =
-  "reads" | "uses" | "refusals" | ((api: SessionApi, tenantId: string) => Promise<unknown>);
+  | "reads"
+  | "encodes"
+  | "uses"
+  | "refusals"
+  | ((api: SessionApi, tenantId: string) => Promise<unknown>);
 
 /** The time by which the authority is ahead, to let a session idle out. */
 let aheadMs = 0;
@@ -80,6 +85,7 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   listAuditEvents: "reads",
   listWatchers: "reads",
   findSessions: "reads",
+  reencryptSessions: "encodes",
   batchRevokeSessions: async (api, tenantId) => {
     const { session } = await api.create({ tenantId });
     await api.batchRevoke({ sessionIds: [session?.sessionId ?? ""] });

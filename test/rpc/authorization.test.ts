@@ -426,6 +426,7 @@ function expectNothing(method: MethodName, { code, reason, bytes }: Answer): voi
     case "listWatchers":
     case "findSessions":
     case "batchRevokeSessions":
+    case "reencryptSessions":
     case "revokeAllSessions":
     case "setIncidentMode":
       expect({ code, reason }).toEqual(NOT_ALLOWED);
@@ -481,6 +482,7 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
       tenantId: tenant,
       sessionIds: [sessionId],
     }),
+    reencryptSessions: { keyId: "", pageToken: "" },
     revokeAllSessions: RevokeAllSessionsRequest.create({ ...revocation, confirm: CONFIRM }),
     setIncidentMode: SetIncidentModeRequest.create({
       stopCaching: true,

@@ -29,6 +29,7 @@ export type FailureReason =
   | "store-full"
   | "tenant-limit-reached"
   | "store-unavailable"
+  | "key-unavailable"
   | "store-outcome-unknown"
   | "behind"
   | "watcher-too-slow"

@@ -124,3 +124,6 @@ export interface ValidationReply {
   readonly tokenFamily: Revision | undefined;
   readonly ended: SessionEnd | undefined;
 }
+
+/** The attributes that a session had before an update, with its version and instant of then. */
+export type AttributeVersion = Pick<Session, "version" | "updatedAtMs" | "attributes">;

@@ -99,7 +99,20 @@ export interface ListOptions {
 
 /** The session to read. */
 export interface GetOptions extends OwnerCondition {
+  /** Only the attributes with these keys, 1 to 64, and those of `prefix`. @default all */
+  readonly keys?: readonly string[];
+  /** Only the attributes whose keys begin so, such as `"ui_state/"`, and those of `keys`. */
+  readonly prefix?: string;
   readonly signal?: AbortSignal;
+}
+
+/** The state that a recovered session begins with. */
+export interface RecoverOptions extends RequestOptions {
+  /**
+   * A version of the session's `history`, whose attributes are restored. One that is not kept fails
+   * as `invalid-field` and spends nothing. @default the last
+   */
+  readonly restoreVersion?: number;
 }
 
 /** A change of a session's attributes. */

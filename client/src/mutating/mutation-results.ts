@@ -47,7 +47,11 @@ export type Rotation =
 
 /** The recovered session, or the reason there is none. */
 export type Recovery =
-  | ({ readonly kind: "recovered" } & CreatedSession)
+  | ({
+      readonly kind: "recovered";
+      /** The `restoreVersion` that was applied. An authority of before applies none. */
+      readonly restoredVersion?: number;
+    } & CreatedSession)
   /** The session has not ended, so there is nothing to recover: its own token works. */
   | { readonly kind: "live" }
   | {

@@ -24,6 +24,7 @@ import type {
   GetOptions,
   LifetimeOptions,
   ListOptions,
+  RecoverOptions,
   RequestOptions,
   RevocationOptions,
   RevokeOptions,
@@ -41,7 +42,7 @@ import type { OwnerCondition } from "./owner.js";
 
 const DEADLINE_MS_MAX = 3_600_000;
 const PAGE_SIZE_MAX = 500;
-const REMOVED_MAX = 64;
+const ATTRIBUTES_MAX = 64;
 /** The longest timeout of a policy: 400 days, as browsers allow a cookie. */
 const TIMEOUT_MS_MAX = 34_560_000_000;
 
@@ -96,8 +97,13 @@ export const CREATE: Shape<OwnerCondition & CreateDetails> = {
   actor: text,
 };
 
-/** The options of `get`. */
-export const GET: Shape<GetOptions> = { ...OWNER, signal };
+/** The options of `get` and `history`. */
+export const GET: Shape<GetOptions> = {
+  ...OWNER,
+  keys: narrowing(texts(1, ATTRIBUTES_MAX)),
+  prefix: narrowing(name),
+  signal,
+};
 
 /** The options of `list`. */
 export const LIST: Shape<ListOptions> = {
@@ -112,7 +118,7 @@ export const UPDATE: Shape<UpdateOptions> = {
   ...REQUEST,
   ...OWNER,
   set: textsByName,
-  remove: texts(0, REMOVED_MAX),
+  remove: texts(0, ATTRIBUTES_MAX),
   expectedVersion: narrowing(whole(0, Number.MAX_SAFE_INTEGER)),
   invalidateCaches: flag,
 };
@@ -129,7 +135,10 @@ export const ROTATE: Shape<RotateOptions> = {
 };
 
 /** The options of `recover`. */
-export const RECOVER: Shape<RequestOptions> = REQUEST;
+export const RECOVER: Shape<RecoverOptions> = {
+  ...REQUEST,
+  restoreVersion: narrowing(whole(1, Number.MAX_SAFE_INTEGER)),
+};
 
 /** The ways to name the session that `revoke` ends: one of them. */
 export const TARGET: Shape<{ sessionId?: string; token?: TokenLike }> = { sessionId: text, token };

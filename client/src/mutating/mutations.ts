@@ -1,5 +1,5 @@
 import { SessionAuthorityError } from "../base/errors.js";
-import type { Session } from "../base/session.js";
+import type { AttributeVersion, Session } from "../base/session.js";
 import { recoverableIdOf, sessionIdOf, Token, type TokenLike } from "../base/token.js";
 import { readOptions } from "../options/read-options.js";
 import { isOwnedAsAsked, sessionNotFound } from "../transport/owned-session.js";
@@ -10,7 +10,7 @@ import type {
   GetOptions,
   LifetimeOptions,
   ListOptions,
-  RequestOptions,
+  RecoverOptions,
   RotateOptions,
   UpdateOptions,
 } from "./mutation-options.js";
@@ -71,11 +71,23 @@ export class Mutations {
   async get(id: string, given: GetOptions): Promise<Session> {
     const options = readOptions(given, GET);
     const sessionId = readSessionId(id);
-    const call = { sessionId, ...this.#calls.owner(options) };
+    const call = {
+      sessionId,
+      ...this.#calls.owner(options),
+      keys: options.keys,
+      prefix: options.prefix,
+    };
     const session = await this.#calls.transport.get(call, this.#calls.callOptions(options));
     // An authority of before does not know of owners.
     if (!isOwnedAsAsked(session, call)) throw sessionNotFound(sessionId);
     return session;
+  }
+
+  async history(id: string, given: GetOptions): Promise<readonly AttributeVersion[]> {
+    const options = readOptions(given, GET);
+    const { keys, prefix } = options;
+    const call = { sessionId: readSessionId(id), ...this.#calls.owner(options), keys, prefix };
+    return await this.#calls.transport.history(call, this.#calls.callOptions(options));
   }
 
   async list(of: string, given: ListOptions): Promise<SessionPage> {
@@ -162,13 +174,18 @@ export class Mutations {
     };
   }
 
-  async recover(token: TokenLike, given: RequestOptions): Promise<Recovery> {
+  async recover(token: TokenLike, given: RecoverOptions): Promise<Recovery> {
     const recoveryToken = readToken(token);
     const options = readOptions(given, RECOVER);
     const sessionId = recoverableIdOf(recoveryToken);
     if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
     const { tenantId } = this.#calls.options;
-    const call = { tenantId, recoveryToken, requestId: this.#calls.requestId(options) };
+    const call = {
+      tenantId,
+      recoveryToken,
+      requestId: this.#calls.requestId(options),
+      restoreVersion: options.restoreVersion,
+    };
     let reply: RecoverReply;
     try {
       const made = this.#calls.transport.recover(call, this.#calls.callOptions(options));
@@ -185,7 +202,9 @@ export class Mutations {
       return { kind: "invalid", outcome, ...(ended === undefined ? {} : { ended }) };
     }
     if (session === undefined) return { kind: "invalid", outcome: "not-found" };
-    return { kind: "recovered", ...createdSession({ ...reply, session }) };
+    const { restoredVersion } = reply;
+    const restored = restoredVersion === undefined ? {} : { restoredVersion };
+    return { kind: "recovered", ...restored, ...createdSession({ ...reply, session }) };
   }
 }
 

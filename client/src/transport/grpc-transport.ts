@@ -2,6 +2,7 @@ import {
   GetSessionRequest,
   ListSessionsRequest,
   RevocationServiceClient,
+  selectAttributes,
   SessionServiceClient,
   type GetSessionResponse,
   type TouchSessionsResponse,
@@ -50,7 +51,7 @@ import {
 import type { CallOptions, GetCall, RevokeReply, Transport } from "./transport.js";
 import { callWithRetries, type CallParts } from "./unary-call.js";
 import { fromOutcome } from "./wire-enums.js";
-import { fromSession } from "./wire-session.js";
+import { fromHistory, fromSession } from "./wire-session.js";
 
 /** The address of the authority, and the clock and randomness of the transport. */
 interface GrpcTransportOptions {
@@ -134,7 +135,7 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
 
 function sessionCalls(
   parts: CallParts<SessionServiceClient>,
-): Pick<Transport, "validate" | "touch" | "reportRefusals" | "get" | "list"> {
+): Pick<Transport, "validate" | "touch" | "reportRefusals" | "get" | "history" | "list"> {
   return {
     validate: async (call, options) =>
       await callWithRetries(parts, options, {
@@ -165,6 +166,15 @@ function sessionCalls(
       });
     },
     get: async (call, options) => await getSession(parts, call, options),
+    history: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "GetSession",
+        send:
+          (client) =>
+          (...rest) =>
+            client.getSession({ ...toGetRequest(call), includeHistory: true }, ...rest),
+        read: fromHistory,
+      }),
     list: async (call, options) =>
       await callWithRetries(parts, options, {
         method: "ListSessions",
@@ -179,17 +189,27 @@ function sessionCalls(
 
 async function getSession(
   parts: CallParts<SessionServiceClient>,
-  { sessionId, tenantId, subject }: GetCall,
+  call: GetCall,
   options: CallOptions,
 ): Promise<Session> {
+  const request = toGetRequest(call);
   return await callWithRetries(parts, options, {
     method: "GetSession",
     send:
       (client) =>
       (...rest) =>
-        client.getSession(GetSessionRequest.create({ sessionId, tenantId, subject }), ...rest),
-    read: (response: GetSessionResponse) => fromSession(response.session),
+        client.getSession(request, ...rest),
+    // An authority of before sends all attributes.
+    read: ({ session }: GetSessionResponse) =>
+      fromSession(
+        session && { ...session, attributes: selectAttributes(session.attributes, request) },
+      ),
   });
+}
+
+function toGetRequest({ sessionId, tenantId, subject, keys, prefix }: GetCall): GetSessionRequest {
+  const filter = { attributeKeys: [...(keys ?? [])], attributePrefix: prefix ?? "" };
+  return GetSessionRequest.create({ sessionId, tenantId, subject, ...filter });
 }
 
 function mutations(

@@ -36,6 +36,7 @@ const REASONS: ReadonlyMap<string, { reason: FailureReason; applied: "no" | "unk
     STORE_FULL: { reason: "store-full", applied: "no" },
     STORE_UNAVAILABLE: { reason: "store-unavailable", applied: "no" },
     STORE_OUTCOME_UNKNOWN: { reason: "store-outcome-unknown", applied: "unknown" },
+    KEY_UNAVAILABLE: { reason: "key-unavailable", applied: "no" },
     BEHIND: { reason: "behind", applied: "no" },
     WATCHER_TOO_SLOW: { reason: "watcher-too-slow", applied: "no" },
     WRONG_DEPLOYMENT: { reason: "wrong-deployment", applied: "no" },

@@ -195,7 +195,7 @@ export function fromRotateResponse(response: wire.RotateSessionResponse): Rotate
 
 /** Writes a request to recover a session. */
 export function toRecoverRequest(call: RecoverCall): wire.RecoverSessionRequest {
-  return { ...call };
+  return { ...call, restoreVersion: BigInt(call.restoreVersion ?? 0) };
 }
 
 /** Reads the reply to a recovery: the new session, or the reason there is none. */
@@ -209,6 +209,7 @@ export function fromRecoverResponse(response: wire.RecoverSessionResponse): Reco
     evicted: response.evicted,
     revision: fromOptionalRevision(response.revision),
     ended: fromSessionEnd(response.ended),
+    restoredVersion: response.restoredVersion === 0n ? undefined : Number(response.restoredVersion),
   };
 }
 

@@ -2,6 +2,7 @@ import type { SessionAuthorityError } from "../base/errors.js";
 import type { SyncReply, WatchMessage } from "../base/event.js";
 import type { Revision } from "../base/revision.js";
 import type {
+  AttributeVersion,
   BindingField,
   Device,
   InitiatingEntity,
@@ -117,6 +118,8 @@ interface OwnerCall {
 /** A session to read. */
 export interface GetCall extends OwnerCall {
   readonly sessionId: string;
+  readonly keys?: readonly string[] | undefined;
+  readonly prefix?: string | undefined;
 }
 
 /** A request for a page of a subject's live sessions. */
@@ -188,6 +191,7 @@ export interface RecoverCall {
   readonly tenantId: string;
   readonly recoveryToken: string;
   readonly requestId: string;
+  readonly restoreVersion?: number | undefined;
 }
 
 /** The new session, or the reason there is none. */
@@ -195,6 +199,7 @@ export interface RecoverReply extends Omit<CreateReply, "session"> {
   readonly outcome: ValidationOutcome;
   readonly session: Session | undefined;
   readonly ended: SessionEnd | undefined;
+  readonly restoredVersion?: number | undefined;
 }
 
 /** The reason for ending sessions, and how far that must reach before the call returns. */
@@ -314,6 +319,7 @@ export interface Transport {
   reportRefusals(call: ReportCall, options: CallOptions): Promise<void>;
   create(call: CreateCall, options: CallOptions): Promise<CreateReply>;
   get(call: GetCall, options: CallOptions): Promise<Session>;
+  history(call: GetCall, options: CallOptions): Promise<readonly AttributeVersion[]>;
   list(call: ListCall, options: CallOptions): Promise<ListReply>;
   update(call: UpdateCall, options: CallOptions): Promise<UpdateReply>;
   rotate(call: RotateCall, options: CallOptions): Promise<RotateReply>;

@@ -1,7 +1,7 @@
 import type * as wire from "@coatcheck/proto";
 
-import { unusableReply } from "../base/errors.js";
-import type { Session, SessionEnd } from "../base/session.js";
+import { SessionAuthorityError, unusableReply } from "../base/errors.js";
+import type { AttributeVersion, Session, SessionEnd } from "../base/session.js";
 import { fromBindingMode, fromEntity, fromReason, fromState } from "./wire-enums.js";
 import { fromTimestamp } from "./wire-values.js";
 
@@ -63,6 +63,19 @@ export function fromSession(session: wire.Session | undefined): CompleteSession 
     replacesSessionId: session.replacesSessionId,
     ended: fromSessionEnd(session.ended),
   });
+}
+
+/** Reads a history. An authority of before sends none, which does not say that it is empty. */
+export function fromHistory({ history }: wire.GetSessionResponse): AttributeVersion[] {
+  if (history === undefined) {
+    const message = "GetSession failed: the authority knows of no history";
+    throw new SessionAuthorityError({ reason: "not-implemented", applied: "no", message });
+  }
+  return history.entries.map(({ version, updatedAt, attributes }) => ({
+    version: Number(version),
+    updatedAtMs: fromTimestamp(updatedAt) ?? 0,
+    attributes,
+  }));
 }
 
 /** A map that nobody can change once it is made. */

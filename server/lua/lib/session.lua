@@ -39,7 +39,7 @@ local function load_session(key)
     idle = tonumber(v[9]),
     last = tonumber(v[10]),
     touch = tonumber(v[11]),
-    version = tonumber(v[12]),
+    version = tonumber(v[12]) or tonumber(string.sub(v[12], 2)), -- see lib/version.lua
     updated = tonumber(v[13]),
     auth = tonumber(v[14] or nil),
     facts = v[15],

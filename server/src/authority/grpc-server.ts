@@ -13,6 +13,7 @@ import {
 } from "../rpc/revocation/revocation-service.js";
 import type { SessionEnvironment } from "../rpc/session/session-environment.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
+import { encryptingStore } from "../rpc/wire/encrypting-store.js";
 import type { AuthorityOptions } from "./authority.js";
 import { grpcOptions } from "./grpc-options.js";
 import type { AuthorityParts } from "./parts.js";
@@ -56,6 +57,7 @@ function addContract(server: Server, parts: AuthorityParts): void {
         store,
         counters,
         waits,
+        keyring: () => parts.settings.current.keyring,
         rates: parts.guards.rates,
         stats: () => readStatsNow(parts),
       },
@@ -67,7 +69,10 @@ function addContract(server: Server, parts: AuthorityParts): void {
 function sessionEnvironment(parts: AuthorityParts): SessionEnvironment {
   const { settings, calls } = parts;
   return {
-    store: parts.store.sessions,
+    store: encryptingStore(parts.store.sessions, () => settings.current.keyring),
+    get keyring() {
+      return settings.current.keyring;
+    },
     clock: parts.clock,
     get policies() {
       return settings.current.policies;

@@ -38,6 +38,9 @@ export const SESSIONS_PER_SUBJECT: Bounds = { min: 0, max: 500 };
 /** The bounds of a subject's sessions on one device. One step of a creation ends 10 at most. */
 export const SESSIONS_PER_DEVICE: Bounds = { min: 0, max: 10 };
 
+/** The bounds of a history. An update copies all of it inside Redis: 100 kB at most. */
+export const HISTORY_VERSIONS: Bounds = { min: 0, max: 10 };
+
 /** The bounds of an assurance level. */
 export const ASSURANCE_LEVEL: Bounds = { min: 0, max: 3 };
 
@@ -64,6 +67,7 @@ const policySchema = z
     deviceLimitAction: z.enum(LIMIT_ACTIONS),
     recoveryWindowMs: millis(POLICY_DURATIONS.recoveryWindowMs),
     retentionMs: millis(POLICY_DURATIONS.retentionMs),
+    historyVersions: z.int().min(HISTORY_VERSIONS.min).max(HISTORY_VERSIONS.max),
     binding: z.strictObject({
       ipAddress: bindingMode,
       userAgent: bindingMode,

@@ -4,6 +4,7 @@ import { BINDING_MODES, LIMIT_ACTIONS } from "../session/policy.js";
 import { duration, name, whole } from "./fields.js";
 import {
   ASSURANCE_LEVEL,
+  HISTORY_VERSIONS,
   IP_PREFIX_V4,
   IP_PREFIX_V6,
   POLICY_DURATIONS,
@@ -50,6 +51,9 @@ export const policySchema = z.strictObject({
   retention: duration(POLICY_DURATIONS.retentionMs)
     .optional()
     .describe("The time for which the record of an ended session still explains itself"),
+  history_versions: whole(HISTORY_VERSIONS)
+    .optional()
+    .describe("Earlier versions of the attributes that are kept, see [history](state.md#history)"),
   binding: z
     .strictObject({
       ip_address: z
@@ -95,6 +99,7 @@ export function toPolicyOverride(entry: PolicyEntry): PolicyOverride {
     deviceLimitAction: entry.device_limit_action,
     recoveryWindowMs: entry.recovery_window,
     retentionMs: entry.retention,
+    historyVersions: entry.history_versions,
     binding:
       entry.binding &&
       written({

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { ROLES } from "../callers/caller.js";
 import { DENIED_NAMES, lettersOf } from "../session/denied-names.js";
 import { SHIPPED_POLICIES } from "../session/shipped-policies.js";
+import { encryptionSchema } from "./encryption.js";
 import { name, tenantId, whole } from "./fields.js";
 import { limitsSchema } from "./limits-schema.js";
 import { completePolicy, DEVICE_LIMIT_BOUND, hasUnboundedSearch } from "./policies.js";
@@ -96,6 +97,7 @@ export const fileSchema = z
       .array(deniedName())
       .max(DENIED_NAMES_MAX)
       .default([...DENIED_NAMES]),
+    encryption: encryptionSchema.optional(),
     tenants: z.array(tenantSchema).max(ENTRIES_MAX).default([]),
     /** Absent: there are no callers to tell apart, and only loopback is served. */
     callers: z.array(callerSchema).min(1).max(CALLERS_MAX).optional(),

@@ -1,6 +1,8 @@
 import { CallerDirectory, type CallerRecord } from "../callers/caller-directory.js";
+import { type Keyring, NO_KEYS } from "../session/cipher.js";
 import { DENIED_NAMES, type DeniedNames, denyNames } from "../session/denied-names.js";
 import type { SessionPolicy, TenantRules } from "../session/policy.js";
+import { readKeyring } from "./encryption.js";
 import { type LimitOverrides, type Limits, resolveLimits } from "./limits.js";
 import { type PolicyOverrides, resolvePolicies } from "./policies.js";
 import { toPolicyOverride } from "./policy-schema.js";
@@ -13,6 +15,8 @@ export interface Settings {
   readonly policies: ReadonlyMap<string, SessionPolicy>;
   /** The names that no new attribute may have. */
   readonly deniedAttributes: DeniedNames;
+  /** The keys of attributes in the store. */
+  readonly keyring: Keyring;
   /** By id; a tenant that is not there is not limited. */
   readonly tenants: ReadonlyMap<string, TenantRules>;
   /** Undefined: none are configured, so everybody is the local caller. */
@@ -31,6 +35,7 @@ export function defaultSettings(policies: PolicyOverrides): Settings {
   return {
     policies: resolvePolicies(policies),
     deniedAttributes: denyNames(DENIED_NAMES),
+    keyring: NO_KEYS,
     tenants: new Map(),
     callers: undefined,
     limits: {},
@@ -53,6 +58,7 @@ export function buildSettings(file: ConfigurationFile, before: Settings | undefi
   return {
     policies: resolvePolicies(Object.fromEntries(overrides)),
     deniedAttributes: denyNames(file.denied_attributes),
+    keyring: readKeyring(file.encryption, before?.keyring),
     tenants: new Map(file.tenants.map((tenant) => [tenant.id, toTenantRules(tenant)])),
     callers: file.callers && new CallerDirectory(file.callers.map(toCallerRecord)),
     limits: file.limits,

@@ -43,6 +43,8 @@ export interface SessionPolicy {
   readonly recoveryWindowMs: number;
   /** Time for which the record of an ended session explains itself, in ms. */
   readonly retentionMs: number;
+  /** Earlier versions of the attributes that are kept, to 10. Read anew at each update. */
+  readonly historyVersions: number;
   readonly binding: {
     readonly ipAddress: BindingMode;
     readonly userAgent: BindingMode;
@@ -88,6 +90,7 @@ export const DEFAULT_POLICY: SessionPolicy = {
   deviceLimitAction: "evict-oldest",
   recoveryWindowMs: 0,
   retentionMs: 10 * MINUTE_MS,
+  historyVersions: 0,
   binding: { ipAddress: "off", userAgent: "off", deviceId: "off" },
   minAal: 0,
   maxAuthAgeMs: 0,

@@ -7,8 +7,9 @@ import type { ReplaceCommand, ReplaceResult } from "./commands/replace-session.j
 import type { RevokeDeviceCommand, RevokeDeviceResult } from "./commands/revoke-device.js";
 import type { RevokeScopeCommand, RevokeScopeResult } from "./commands/revoke-scope.js";
 import type { RevokeCommand, RevokeResult } from "./commands/revoke-session.js";
+import type { RewriteCommand, RewriteResult } from "./commands/rewrite-session.js";
 import type { RotateCommand, RotateResult } from "./commands/rotate-session.js";
-import type { SessionRecord } from "./commands/session-record.js";
+import type { ReadOptions, SessionRecord } from "./commands/session-record.js";
 import type { SettleResult } from "./commands/settle-sessions.js";
 import type { SessionUse } from "./commands/touch-sessions.js";
 import type { UpdateCommand, UpdateResult } from "./commands/update-session.js";
@@ -59,7 +60,11 @@ export interface SessionStore {
    * Reads the record, live or ended; undefined where there is none, or it does not meet the
    * precondition. Writes nothing.
    */
-  read(sessionId: string, precondition?: Precondition): Promise<SessionRecord | undefined>;
+  read(
+    sessionId: string,
+    precondition?: Precondition,
+    options?: ReadOptions,
+  ): Promise<SessionRecord | undefined>;
   /** Reads one page of a subject's live sessions, oldest first. */
   list(query: ListQuery): Promise<ListPage>;
   /**
@@ -69,6 +74,8 @@ export interface SessionStore {
   find(query: FindQuery): Promise<FindStep>;
   /** Replaces the facts of a live session under a version check. */
   update(command: UpdateCommand): Promise<UpdateResult>;
+  /** Replaces the bytes of facts and history, of an ended session too, and nothing else. */
+  rewrite(command: RewriteCommand): Promise<RewriteResult>;
   /** Installs a successor token, or hands out the one that was installed. */
   rotate(command: RotateCommand): Promise<RotateResult>;
   /** Ends a live session because `successorId` took over, once. */

@@ -20,6 +20,34 @@ export function describeUpdate(fact: Fact): void {
       expect((await world.validate(session)).record?.facts).toEqual(Buffer.from("new facts"));
     });
 
+    fact("keeps as many earlier versions as it is told, the newest first", async (world) => {
+      const session = await world.create();
+      const kept = [];
+
+      for (const [index, historyVersions] of [2, 2, 2, 1, 0].entries()) {
+        await world.at(1_000 * (index + 1));
+        const facts = Buffer.alloc(index + 2);
+        await world.update(session, { facts, expectedVersion: index + 1, historyVersions });
+        const read = await world.store.sessions.read(session.sessionId, undefined, {
+          history: true,
+        });
+        kept.push(read?.history);
+      }
+
+      expect(kept.map((history) => history?.map(({ version }) => version))).toEqual([
+        [1],
+        [2, 1],
+        [3, 2],
+        [4],
+        [],
+      ]);
+      expect(kept[2]?.[1]).toEqual({
+        version: 2,
+        updatedAtMs: START_MS + 1_000,
+        facts: Buffer.alloc(2),
+      });
+    });
+
     fact("appends nothing unless caches are to forget", async (world) => {
       const session = await world.create();
 

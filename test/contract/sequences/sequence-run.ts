@@ -127,7 +127,21 @@ export class SequenceRun {
         );
       }
       case "read":
-        return await sessions.read(this.#ticket(step).sessionId, preconditionOf(step));
+        return await sessions.read(this.#ticket(step).sessionId, preconditionOf(step), {
+          history: step.variant % 2 === 0,
+        });
+      case "history":
+        return await this.#growHistory({ ...step, session: step.session % 2 });
+      case "rewrite":
+        return await sessions.rewrite({
+          sessionId: this.#ticket(step).sessionId,
+          expectedVersion: pick([1, 1, 2, 3], step.time),
+          facts: storedFacts(step),
+          history: pick(
+            [[], [{ version: 1, updatedAtMs: START_MS, facts: storedFacts(step) }]],
+            step.token,
+          ),
+        });
       case "list":
         return await sessions.list({
           tenantId: TENANT,
@@ -144,6 +158,7 @@ export class SequenceRun {
             facts: pick([Buffer.from(`facts ${step.variant}`), undefined], step.variant),
             expectedVersion: pick([1, 1, 2, 3], step.time),
             precondition: preconditionOf(step),
+            historyVersions: step.token % 4,
             invalidateCaches: step.variant % 3 === 0,
             request: this.#request(step),
             eventId: this.#eventId(),
@@ -247,6 +262,25 @@ export class SequenceRun {
       case "measure":
         return await this.#measure();
     }
+  }
+
+  /** Updates a session at its version, several times: by chance few would fill their history. */
+  async #growHistory(step: Step): Promise<unknown> {
+    const { sessions } = this.#harness.store;
+    const { sessionId } = this.#ticket(step);
+    const version = (await sessions.read(sessionId))?.version ?? 1;
+    for (let more = 0; more <= step.time % 3; more += 1) {
+      await sessions.update({
+        sessionId,
+        facts: storedFacts({ ...step, variant: step.variant + more }),
+        expectedVersion: version + more,
+        historyVersions: pick([2, 1, 3, 10, 0], step.token),
+        invalidateCaches: false,
+        request: undefined,
+        eventId: this.#eventId(),
+      });
+    }
+    return await sessions.read(sessionId, undefined, { history: true });
   }
 
   async #advance(ms: number): Promise<number> {
@@ -457,6 +491,11 @@ export class SequenceRun {
   #eventId(): string {
     return `event-${this.#count}`;
   }
+}
+
+/** Facts of which every second begins as encrypted ones do. */
+function storedFacts({ variant }: Step): Buffer {
+  return Buffer.from(`${pick(["", "\xc2\x3e"], variant)}facts ${variant}`, "latin1");
 }
 
 function policyOf({ variant, time }: Step): SessionPolicy {

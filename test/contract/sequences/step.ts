@@ -15,6 +15,8 @@ const WEIGHTS = {
   list: 2,
   find: 1,
   update: 3,
+  history: 3,
+  rewrite: 1,
   rotate: 6,
   replace: 2,
   recover: 6,

@@ -164,6 +164,10 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
     sessionId: (client, value) => client.get(like(value)),
     ...places(GET, (client, options) => client.get(SESSION_ID, like(options))),
   },
+  history: {
+    sessionId: (client, value) => client.history(like(value)),
+    ...places(GET, (client, options) => client.history(SESSION_ID, like(options))),
+  },
   list: {
     subject: (client, value) => client.list(like(value)),
     ...places(LIST, (client, options) => client.list("alice", like(options))),

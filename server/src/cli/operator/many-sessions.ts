@@ -49,6 +49,15 @@ interface ListedOptions extends CauseOptions {
   readonly yes?: boolean;
 }
 
+interface ReencryptOptions {
+  readonly to?: string;
+  readonly decrypt?: boolean;
+  readonly resume: string;
+}
+
+/** The pages between two lines that say where to resume: some seconds of work. */
+const PAGES_A_LINE = 200;
+
 const STATES = ["active", "revoked", "expired", "any"];
 
 /** The most sessions that one call returns, or ends. */
@@ -105,6 +114,51 @@ export function addManySessionCommands(sessions: Command, run: Runner): void {
       await revokeTenant(operator, tenantId, options);
     });
   });
+}
+
+/** Adds `reencrypt` to the commands of sessions. */
+export function addReencryptCommand(sessions: Command, run: Runner): void {
+  sessions
+    .command("reencrypt")
+    .description("write stored attributes anew under the present key; can be repeated")
+    .option("--to <key-id>", "the write_key of the configuration", parseName)
+    .option("--decrypt", "write them in plain: the configuration has no write_key")
+    .option("--resume <place>", "go on where an earlier run said that it was", parseName, "")
+    .action(async (options: ReencryptOptions) => {
+      if ((options.to === undefined) === (options.decrypt === undefined)) {
+        throw new CommandError(EXIT.usage, "Give one of --to and --decrypt");
+      }
+      await run(async (operator) => {
+        await reencrypt(operator, options);
+      });
+    });
+}
+
+async function reencrypt(
+  { connection, print }: Operator,
+  options: ReencryptOptions,
+): Promise<void> {
+  const rewrite = connection.admin.reencryptSessions.bind(connection.admin);
+  const total = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
+  let pageToken = options.resume;
+  for (let pages = 0; ; pages += 1) {
+    const page = await call(connection, rewrite, { keyId: options.to ?? "", pageToken });
+    total.rewritten += page.rewritten;
+    total.unchanged += page.unchanged;
+    total.unreadable += page.unreadable;
+    total.contended += page.contended;
+    pageToken = page.nextPageToken;
+    if (pageToken === "") break;
+    // Lines that stay, so that the place is known after any end of this process.
+    if (pages % PAGES_A_LINE === 0) {
+      const left = `${page.partitionsLeft} of 16 parts left`;
+      process.stderr.write(`${total.rewritten} rewritten, ${left}: --resume ${pageToken}\n`);
+    }
+  }
+  print.one(total);
+  if (total.unreadable + total.contended > 0) {
+    throw new CommandError(EXIT.failed, "Not all were rewritten: keep every key, and run it again");
+  }
 }
 
 async function find({ connection, print }: Operator, options: FindOptions): Promise<void> {

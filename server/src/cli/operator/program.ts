@@ -9,7 +9,7 @@ import { connect, type ConnectionOptions } from "./connection.js";
 import { addDoctorCommand } from "./doctor.js";
 import { CommandError, EXIT, type ExitCode } from "./exit.js";
 import { addIncidentCommands } from "./incident.js";
-import { addManySessionCommands } from "./many-sessions.js";
+import { addManySessionCommands, addReencryptCommand } from "./many-sessions.js";
 import type { Runner } from "./operator.js";
 import { createPrinter, type Printer } from "./print.js";
 import { addProbeCommand } from "./probe.js";
@@ -89,7 +89,9 @@ export function createProgram(): Command {
     }
   };
   addServeCommand(program);
-  addManySessionCommands(addSessionCommands(program, run), run);
+  const sessions = addSessionCommands(program, run);
+  addManySessionCommands(sessions, run);
+  addReencryptCommand(sessions, run);
   addWatchCommand(program, run);
   addAdminCommands(program, run);
   addIncidentCommands(program, run);

@@ -5,6 +5,7 @@ import type {
   ListAuditEventsRequest,
 } from "@coatcheck/proto";
 
+import type { Keyring } from "../../session/cipher.js";
 import type { ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import type { IncidentMode } from "../../store/incident.js";
@@ -25,6 +26,7 @@ import { batchRevokeSessions } from "./batch-revoke-sessions.js";
 import { findSessions } from "./find-sessions.js";
 import { listAuditEvents } from "./list-audit-events.js";
 import { listWatchers, type WatchersEnvironment } from "./list-watchers.js";
+import { reencryptSessions } from "./reencrypt-sessions.js";
 import { revokeAllSessions, type RevokingEnvironment } from "./revoke-all-sessions.js";
 import { type IncidentEnvironment, setIncidentMode } from "./set-incident-mode.js";
 
@@ -51,6 +53,7 @@ export interface AuthorityStats {
 /** The parts that the handlers of the admin service work with. */
 interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
   readonly store: Store;
+  readonly keyring: () => Keyring;
   readonly counters: RevokingEnvironment["counters"];
   readonly waits: RevokingEnvironment["waits"];
   readonly rates: TellingEnvironment["rates"];
@@ -74,7 +77,14 @@ export function createAdminService(
     ),
     listWatchers: unary(calls, (request) => Promise.resolve(listWatchers(environment, request))),
     findSessions: unary(calls, (request, context) =>
-      findSessions(store.sessions, request, context),
+      findSessions({ store: store.sessions, keyring: environment.keyring() }, request, context),
+    ),
+    reencryptSessions: unary(calls, (request, context) =>
+      reencryptSessions(
+        { store: store.sessions, keyring: environment.keyring() },
+        request,
+        context,
+      ),
     ),
     batchRevokeSessions: unary(calls, (request, context) =>
       batchRevokeSessions(revoking, request, context),

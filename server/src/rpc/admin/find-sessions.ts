@@ -5,6 +5,7 @@ import {
   SessionState,
 } from "@coatcheck/proto";
 
+import type { Keyring } from "../../session/cipher.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
@@ -13,6 +14,7 @@ import { FIND_RULES } from "../rules/admin-rules.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { encodeAsked, hasAsked } from "../wire/asked-facts.js";
 import { ceilMillis } from "../wire/convert.js";
+import { openFacts } from "../wire/encrypted-facts.js";
 import { sessionOf } from "../wire/session-codec.js";
 
 /*
@@ -44,7 +46,7 @@ interface Place {
 
 /** Reads a page of a search. */
 export async function findSessions(
-  store: Pick<SessionStore, "find">,
+  { store, keyring }: { readonly store: Pick<SessionStore, "find">; readonly keyring: Keyring },
   request: FindSessionsRequest,
   context: Pick<CallContext, "check">,
 ): Promise<FindSessionsResponse> {
@@ -58,12 +60,18 @@ export async function findSessions(
   };
   const wanted = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const sessions: Session[] = [];
+  const unreadable = new Set<string>();
   let place = parsePageToken(request.pageToken);
   for (let step = 0; step < STEPS_MAX && place.partition < PARTITION_COUNT; step += 1) {
     context.check();
     const { partition } = place;
     const found = await store.find({ ...place, filter, most: wanted - sessions.length });
-    const read = found.records.map(sessionOf);
+    const read = found.records.map((record) => {
+      // Sessions are found in order to be revoked, and that needs no key.
+      const facts = openFacts(keyring, record);
+      if (facts === undefined) unreadable.add(record.sessionId);
+      return sessionOf({ ...record, facts: facts ?? record.facts });
+    });
     sessions.push(...read.filter((session) => hasAsked(session, request)));
     place =
       found.next === undefined
@@ -76,6 +84,9 @@ export async function findSessions(
     sessions,
     nextPageToken: partitionsLeft === 0 ? "" : formatPageToken(place),
     partitionsLeft,
+    unreadableSessionIds: sessions
+      .map(({ sessionId }) => sessionId)
+      .filter((id) => unreadable.has(id)),
   };
 }
 
@@ -84,12 +95,13 @@ const PAGE_TOKEN_CHARS_MAX = 64;
 const PAGE_TOKEN = /^(\d{1,2})\.((?:\d{1,16}-(\d{1,20}))?)$/;
 const CURSORS = 2n ** 64n;
 
-function formatPageToken({ partition, after = "" }: Place): string {
+/** Writes a place in the walk as a page token. */
+export function formatPageToken({ partition, after = "" }: Place): string {
   return Buffer.from(`${partition}.${after}`).toString("base64url");
 }
 
-// A place in the walk and nothing else: a forged one only chooses where to go on.
-function parsePageToken(text: string): Place {
+/** Reads a place in the walk and nothing else: a forged one only chooses where to go on. */
+export function parsePageToken(text: string): Place {
   if (text === "") {
     return { partition: 0, after: undefined };
   }

@@ -103,6 +103,7 @@ export const ACCESS: AccessTable = {
   listWatchers: { roles: OBSERVERS, tenants: "deployment" },
   findSessions: { roles: OBSERVERS, tenants: "optional" },
   batchRevokeSessions: { roles: ["admin"], tenants: "optional" },
+  reencryptSessions: { roles: ["admin"], tenants: "deployment" },
   revokeAllSessions: { roles: ["admin"], tenants: "deployment" },
   setIncidentMode: { roles: ["admin"], tenants: "deployment" },
 };

@@ -24,6 +24,7 @@ export const SHEDDING_CLASS_OF: Readonly<Record<string, SheddingClass>> = {
   "/coatcheck.v1.AdminService/ListAuditEvents": "list",
   "/coatcheck.v1.AdminService/ListWatchers": "list",
   "/coatcheck.v1.AdminService/FindSessions": "list",
+  "/coatcheck.v1.AdminService/ReencryptSessions": "list",
   "/coatcheck.v1.SessionService/CreateSession": "create",
   "/coatcheck.v1.SessionService/RecoverSession": "create",
   "/coatcheck.v1.SessionService/UpdateSession": "create",

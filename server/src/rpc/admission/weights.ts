@@ -59,6 +59,8 @@ export const WEIGHTS: {
   // Up to 1,024 sessions are read for a page, in steps that follow each other.
   findSessions: 128,
   batchRevokeSessions: { of: "sessionIds", each: 1 },
+  // Some 32 sessions are read and written for a page, one after the other.
+  reencryptSessions: 64,
   revokeAllSessions: 16,
   setIncidentMode: 16,
 };

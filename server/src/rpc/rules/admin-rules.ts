@@ -3,6 +3,7 @@ import {
   type GetStatsRequest,
   type ListAuditEventsRequest,
   type ListWatchersRequest,
+  type ReencryptSessionsRequest,
   type RevokeAllSessionsRequest,
   SessionState,
   type SetIncidentModeRequest,
@@ -136,3 +137,10 @@ function ifGiven<Message>(
 ): RuleTable<Message>[number] {
   return { ...rule, holds: (message) => read(message) === "" || rule.holds(message) };
 }
+
+/** The rules of ReencryptSessions. */
+export const REENCRYPT_RULES = rulesOf<ReencryptSessionsRequest>({
+  keyId: [identifier("key_id", (m) => m.keyId, { bytesMax: 64 })],
+  // The parser of page tokens refuses those that it did not make.
+  pageToken: [],
+});

@@ -9,4 +9,6 @@ export const RECOVER_RULES = rulesOf<RecoverSessionRequest>({
   recoveryToken: [],
   requestId: [requestId((m) => m.requestId)],
   tenantId: [ownTenant("tenant_id", (m) => m.tenantId)],
+  // Only the record tells which versions there are.
+  restoreVersion: [],
 });

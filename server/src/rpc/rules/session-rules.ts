@@ -185,6 +185,15 @@ export const TOUCH_ITEM_RULES = rulesOf<TouchSessionsRequest_Item>({
 export const GET_RULES = rulesOf<GetSessionRequest>({
   sessionId: [sessionId("session_id", (m) => m.sessionId)],
   ...owner<GetSessionRequest>(),
+  attributeKeys: [
+    itemCount("attribute_keys", (m) => m.attributeKeys, ATTRIBUTES_MAX),
+    plain("attribute_keys", "keys of 1 to 128 bytes", (m) => m.attributeKeys.every(isAttributeKey)),
+  ],
+  attributePrefix: [
+    freeText("attribute_prefix", (m) => m.attributePrefix, { bytesMax: ATTRIBUTE_KEY_BYTES_MAX }),
+  ],
+  // Both values mean something.
+  includeHistory: [],
 });
 
 /** The rules of ListSessions. */

@@ -1,9 +1,15 @@
-import type { GetSessionRequest, GetSessionResponse } from "@coatcheck/proto";
+import {
+  type GetSessionRequest,
+  type GetSessionResponse,
+  selectAttributes,
+  Session,
+} from "@coatcheck/proto";
 
 import type { Caller } from "../../callers/caller.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { GET_RULES } from "../rules/session-rules.js";
+import { millisToTimestamp } from "../wire/convert.js";
 import { sessionOf } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
@@ -16,11 +22,22 @@ export async function getSession(
 ): Promise<GetSessionResponse> {
   enforceRules(GET_RULES, request);
   const precondition = preconditionOf(caller, request);
-  const record = await environment.store.read(request.sessionId, precondition);
+  const record = await environment.store.read(request.sessionId, precondition, {
+    history: request.includeHistory,
+  });
   if (record === undefined) {
     throw sessionNotFound(request.sessionId);
   }
-  return { session: sessionOf(record) };
+  const session = sessionOf(record);
+  const entries = record.history?.map(({ version, updatedAtMs, facts }) => ({
+    version: BigInt(version),
+    updatedAt: millisToTimestamp(updatedAtMs),
+    attributes: selectAttributes(Session.decode(facts).attributes, request),
+  }));
+  return {
+    session: { ...session, attributes: selectAttributes(session.attributes, request) },
+    history: entries && { entries },
+  };
 }
 
 /** The refusal of a session id that names nothing. */

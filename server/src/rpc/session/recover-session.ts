@@ -11,10 +11,11 @@ import {
   tokenDigest,
 } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
+import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
-import { enforceRules } from "../rules/field-rules.js";
+import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { RECOVER_RULES } from "../rules/recovery-rules.js";
 import { toWireBindingPolicy, toWireEnd, toWireOutcome, toWireRevision } from "../wire/convert.js";
 import { encodeFacts, sessionOf, statedFacts } from "../wire/session-codec.js";
@@ -67,7 +68,9 @@ export async function recoverSession(
   await environment.rates.admitChange(attempt);
   const recoveryDigest = tokenDigest(request.recoveryToken);
   const precondition = { ...preconditionOf(context.caller, request), recoveryDigest };
-  const record = await environment.store.read(presented.sessionId, precondition);
+  const record = await environment.store.read(presented.sessionId, precondition, {
+    history: request.restoreVersion !== 0n,
+  });
   if (record === undefined) {
     const { sessionId } = presented;
     await environment.rates.countMiss({ caller: context.callerKey, sessionId });
@@ -78,7 +81,7 @@ export async function recoverSession(
   }
   context.check();
   const recovery = { request, presented, recoveryDigest };
-  const command = toCommand(environment, recovery, Session.decode(record.facts));
+  const command = toCommand(environment, recovery, restoredFacts(record, request));
   const result = await environment.store.create({ ...command, audit: context.origin }, () =>
     context.isAwaited(),
   );
@@ -93,6 +96,20 @@ export async function recoverSession(
   const created = refuseUnlessCreated(refuseReusedId(result));
   if (!created.repeated) await environment.rates.countChange(attempt);
   return handOut(environment, recovery, created);
+}
+
+/** Returns the last facts, with the attributes of the version that is asked for and no more of it. */
+function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSessionRequest): Session {
+  const last = Session.decode(record.facts);
+  // Nothing is created of a revoked one, and the store has to hear of a token that was spent.
+  if (restoreVersion === 0n || record.state === "revoked") return last;
+  const kept = [record, ...(record.history ?? [])];
+  const restored = kept.find(({ version }) => BigInt(version) === restoreVersion);
+  if (restored === undefined) {
+    const versions = kept.map(({ version }) => version).join(", ");
+    throw invalidField("restore_version", `a version that is kept: ${versions}`);
+  }
+  return { ...last, attributes: Session.decode(restored.facts).attributes };
 }
 
 function toCommand(
@@ -127,7 +144,7 @@ function toCommand(
       method: "RecoverSession",
       scope: [presented.sessionId, recoveryDigest],
       requestId: request.requestId,
-      effect: [],
+      effect: request.restoreVersion === 0n ? [] : [String(request.restoreVersion)],
     }),
     tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
     eventId: randomBase62(22),
@@ -136,7 +153,7 @@ function toCommand(
 
 function handOut(
   environment: SessionEnvironment,
-  { presented }: RequestedRecovery,
+  { presented, request }: RequestedRecovery,
   created: Extract<CreateResult, { kind: "created" }>,
 ): RecoverSessionResponse {
   const { counters } = environment;
@@ -154,6 +171,7 @@ function handOut(
     revision: toWireRevision(created.revision),
     evicted: [...created.evicted],
     ended: undefined,
+    restoredVersion: request.restoreVersion,
   };
 }
 
@@ -175,5 +193,6 @@ function refuse(
     recoveryToken: "",
     evicted: [],
     ended: end && toWireEnd(end),
+    restoredVersion: 0n,
   };
 }

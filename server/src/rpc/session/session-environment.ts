@@ -1,5 +1,6 @@
 import type { Clock } from "../../base/clock.js";
 import type { Turns } from "../../base/turns.js";
+import type { Keyring } from "../../session/cipher.js";
 import type { DeniedNames } from "../../session/denied-names.js";
 import type { RevocationReason, ValidationOutcome } from "../../session/outcome.js";
 import { DEFAULT_POLICY_NAME, type SessionPolicy, type TenantRules } from "../../session/policy.js";
@@ -30,12 +31,15 @@ type AskedSession = Pick<ValidateCommand, "tenantId" | "sessionId">;
 
 /** The objects that every handler of the session service works with. */
 export interface SessionEnvironment {
+  /** Takes and shows facts in plain, but for those of a validation: `encrypting-store.ts`. */
   readonly store: SessionStore;
   readonly clock: Clock;
   /** Policies by name; the shipped ones are always among them. */
   readonly policies: ReadonlyMap<string, SessionPolicy>;
   /** The names that no new attribute may have. */
   readonly deniedAttributes: DeniedNames;
+  /** The keys of attributes in the store. */
+  readonly keyring: Keyring;
   /** The bounds that hold now, also in an incident. */
   readonly incidents: IncidentBoard;
   readonly counters: SessionCounters;

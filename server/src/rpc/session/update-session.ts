@@ -13,7 +13,11 @@ import { toWireRevision } from "../wire/convert.js";
 import { encodeFacts, sessionOf, sortedAttributes } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
 import { sessionNotFound } from "./get-session.js";
-import { CONFLICT_ATTEMPTS_MAX, type SessionEnvironment } from "./session-environment.js";
+import {
+  CONFLICT_ATTEMPTS_MAX,
+  policyNameOf,
+  type SessionEnvironment,
+} from "./session-environment.js";
 
 /** A version that no session has. */
 const NO_VERSION = 0;
@@ -56,9 +60,11 @@ async function change(
       throw sessionNotFound(request.sessionId);
     }
     context.check();
+    const policy = environment.policies.get(policyNameOf(Session.decode(record.facts).policy));
     const result = refuseReusedId(
       await environment.store.update({
         ...toCommand(request, record, eventId),
+        historyVersions: policy?.historyVersions,
         precondition,
         audit: context.origin,
       }),
@@ -106,8 +112,10 @@ function isExpected({ expectedVersion }: UpdateSessionRequest, record: SessionRe
 }
 
 /** Makes the facts after the change; undefined where they are the same. */
-function changedFacts(request: UpdateSessionRequest, before: Buffer): Buffer | undefined {
-  const facts = Session.decode(before);
+function changedFacts(request: UpdateSessionRequest, stored: Buffer): Buffer | undefined {
+  const facts = Session.decode(stored);
+  // Decrypted facts have their fields in another order.
+  const before = encodeFacts(facts);
   for (const key of request.remove) facts.attributes.delete(key);
   for (const [key, value] of request.set) facts.attributes.set(key, value);
   if (!attributesFit(facts.attributes)) {

@@ -12,6 +12,7 @@ import type { CallContext } from "../calls/call-context.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { VALIDATE_RULES } from "../rules/session-rules.js";
 import { floorMillis, fromWireRevision } from "../wire/convert.js";
+import { opened } from "../wire/encrypted-facts.js";
 import {
   encodeFollowedReply,
   encodeMalformedReply,
@@ -86,8 +87,9 @@ export async function countMiss(
 export function answer(
   environment: SessionEnvironment,
   command: ValidateCommand,
-  reply: ValidateReply,
+  stored: ValidateReply,
 ): Buffer {
+  const reply = withOpenFacts(environment, command, stored);
   environment.counters.countOutcome(reply.outcome);
   const { maxStalenessMs } = environment.incidents;
   if (command.tokenFamily !== undefined) return encodeFollowedReply(reply, maxStalenessMs);
@@ -99,6 +101,17 @@ export function answer(
       command.binding === undefined &&
       command.requirements === undefined,
   });
+}
+
+/** Decrypts the attributes that an answer shows. A follower is shown none. */
+function withOpenFacts(
+  { keyring }: SessionEnvironment,
+  command: ValidateCommand,
+  reply: ValidateReply,
+): ValidateReply {
+  if (reply.record === undefined || command.tokenFamily !== undefined) return reply;
+  const record = opened(keyring, reply.record, command.tenantId);
+  return record === reply.record ? reply : { ...reply, record };
 }
 
 /** Counts a text that is no token and encodes the response to it. */

@@ -19,4 +19,14 @@ export interface SessionRecord {
   readonly end: SessionEnd | undefined;
   /** The store's time when the record was read. */
   readonly nowMs: number;
+  /** The facts before the last updates, newest first. Only where a read asked for them. */
+  readonly history?: readonly EarlierFacts[];
+}
+
+/** The facts that an update replaced. */
+export type EarlierFacts = Pick<SessionRecord, "version" | "updatedAtMs" | "facts">;
+
+/** The parts of a record that are read only on demand. */
+export interface ReadOptions {
+  readonly history?: boolean;
 }

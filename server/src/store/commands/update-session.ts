@@ -10,6 +10,8 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly facts: Buffer | undefined;
   /** The version the facts were read at. */
   readonly expectedVersion: number;
+  /** The earlier versions that the record keeps after a change. @default 0 */
+  readonly historyVersions?: number | undefined;
   /** True if a `changed` event is to be appended. */
   readonly invalidateCaches: boolean;
   readonly request: RequestRecord | undefined;

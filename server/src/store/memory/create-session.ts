@@ -286,6 +286,7 @@ function newRecord(
     indexedFrom: 0,
     absoluteDeadlineMs: nowMs + policy.absoluteTimeoutMs,
     facts: command.facts,
+    history: [],
     checked: dateFacts(command.checked, nowMs),
     lastSeenAtMs: nowMs,
     updatedAtMs: nowMs,

@@ -29,6 +29,7 @@ import { replaceSession } from "./replace-session.js";
 import { revokeDevice } from "./revoke-device.js";
 import { revokeScope } from "./revoke-scope.js";
 import { revokeSession } from "./revoke-session.js";
+import { rewriteSession } from "./rewrite-session.js";
 import { rotateSession } from "./rotate-session.js";
 import { setIncident } from "./set-incident.js";
 import { settleSessions } from "./settle-sessions.js";
@@ -222,11 +223,15 @@ class ProcessStore implements MemoryStore {
         ),
       touch: (partition, uses, tenantIds) =>
         this.#answer(() => touchSessions(this.#at(partition), uses, tenantIds)),
-      read: (sessionId, precondition) =>
-        this.#answer(() => readSession(this.#of(sessionId), sessionId, precondition)),
+      read: (sessionId, precondition, options) =>
+        this.#answer(() =>
+          readSession(this.#of(sessionId), sessionId, { ...options, precondition }),
+        ),
       list: (query) => this.#answer(() => listSessions(this.#ofSubject(query), query)),
       find: (query) => this.#answer(() => findSessions(this.#at(query.partition), query)),
       update: (command) => this.#answer(() => updateSession(this.#of(command.sessionId), command)),
+      rewrite: (command) =>
+        this.#answer(() => rewriteSession(this.#of(command.sessionId), command)),
       rotate: (command) => this.#answer(() => rotateSession(this.#of(command.sessionId), command)),
       replace: (command) =>
         this.#answer(() => replaceSession(this.#of(command.sessionId), command)),

@@ -1,5 +1,5 @@
 import type { Precondition } from "../commands/precondition.js";
-import type { SessionRecord } from "../commands/session-record.js";
+import type { ReadOptions, SessionRecord } from "../commands/session-record.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import { isForeign } from "./partition/memory-record.js";
 
@@ -7,10 +7,13 @@ import { isForeign } from "./partition/memory-record.js";
 export function readSession(
   partition: MemoryPartition,
   sessionId: string,
-  precondition: Precondition | undefined,
+  { precondition, history }: ReadOptions & { readonly precondition: Precondition | undefined },
 ): SessionRecord | undefined {
   const record = partition.records.get(sessionId);
   return record === undefined || isForeign(record, precondition)
     ? undefined
-    : partition.show(record, partition.now());
+    : {
+        ...partition.show(record, partition.now()),
+        ...(history === true && { history: record.history }),
+      };
 }

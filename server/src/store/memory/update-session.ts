@@ -38,6 +38,9 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
     ? partition.appendChanged(record, { eventId, trigger: undefined, atMs: nowMs })
     : partition.log.head;
   partition.audited(command.audit, { eventId, ...whose(record), revision }, nowMs);
+  const { version, updatedAtMs, facts, history } = record;
+  const { historyVersions = 0 } = command;
+  record.history = [{ version, updatedAtMs, facts }, ...history].slice(0, historyVersions);
   record.facts = command.facts;
   record.version += 1;
   record.updatedAtMs = nowMs;

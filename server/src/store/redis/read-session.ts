@@ -1,23 +1,27 @@
 import { partitionOf } from "../../session/partition.js";
 import type { Precondition } from "../commands/precondition.js";
-import type { SessionRecord } from "../commands/session-record.js";
+import type { ReadOptions, SessionRecord } from "../commands/session-record.js";
 import { encodePrecondition } from "./link/mutation.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { decodeRecord } from "./reply/decode-session.js";
-import { toBytes } from "./reply/reply.js";
+import { unpackHistory } from "./reply/packed-history.js";
+import { ReplyList, toBytes } from "./reply/reply.js";
 
 /** Reads the record of a session, live or ended. */
 export async function readSession(
   link: RedisLink,
   sessionId: string,
-  precondition: Precondition | undefined,
+  { precondition, history }: ReadOptions & { readonly precondition: Precondition | undefined },
 ): Promise<SessionRecord | undefined> {
   const partition = partitionOf(sessionId);
   const reply = await link.run("read_session", {
     partition,
     attempt: "read a session",
     keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
-    args: [JSON.stringify(encodePrecondition(precondition))],
+    args: [JSON.stringify({ ...encodePrecondition(precondition), history })],
   });
-  return reply === null ? undefined : decodeRecord(sessionId, toBytes(reply));
+  if (reply === null) return undefined;
+  if (history !== true) return decodeRecord(sessionId, toBytes(reply));
+  const list = new ReplyList(reply);
+  return { ...decodeRecord(sessionId, list.bytes(0)), history: unpackHistory(list.bytes(1)) };
 }

@@ -38,6 +38,7 @@ import { replaceSession } from "./replace-session.js";
 import { revokeDevice } from "./revoke-device.js";
 import { revokeScope } from "./revoke-scope.js";
 import { revokeSession } from "./revoke-session.js";
+import { rewriteSession } from "./rewrite-session.js";
 import { rotateSession } from "./rotate-session.js";
 import { setIncident } from "./set-incident.js";
 import { settleSessions } from "./settle-sessions.js";
@@ -256,10 +257,12 @@ class RedisStore implements Store {
       validate: (command) => validateSession(link, command),
       validateBatch: (partition, commands) => validateBatch(link, { partition, commands }),
       touch: (partition, uses, tenantIds) => touchSessions(link, { partition, uses, tenantIds }),
-      read: (sessionId, precondition) => readSession(link, sessionId, precondition),
+      read: (sessionId, precondition, options) =>
+        readSession(link, sessionId, { ...options, precondition }),
       list: (query) => listSessions(link, query),
       find: (query) => findSessions(link, query),
       update: (command) => updateSession(link, command),
+      rewrite: (command) => rewriteSession(link, command),
       rotate: (command) => rotateSession(link, command),
       replace: (command) => replaceSession(link, command),
       revoke: (command) => revokeSession(revocations, command),

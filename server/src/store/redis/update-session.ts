@@ -22,6 +22,7 @@ export async function updateSession(
       event: command.eventId,
       version: command.expectedVersion,
       invalidate: command.invalidateCaches,
+      history: command.historyVersions ?? 0,
     },
     facts: command.facts,
   });

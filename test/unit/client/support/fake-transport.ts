@@ -133,6 +133,10 @@ export class FakeTransport implements Transport {
     return await settle(this.rotateReply);
   }
 
+  async history(): Promise<never> {
+    return await Promise.reject(failed("not-implemented"));
+  }
+
   async recover(call: RecoverCall): Promise<RecoverReply> {
     this.recoveries.push(call);
     return await settle(this.recoverReply);

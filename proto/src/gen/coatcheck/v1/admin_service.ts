@@ -242,6 +242,41 @@ export interface FindSessionsResponse {
   nextPageToken: string;
   /** The number of the 16 partitions that are not searched to their end yet. */
   partitionsLeft: number;
+  /**
+   * Those of `sessions` that are shown without their attributes, because no key of
+   * this replica opens them. They can be revoked like any other.
+   */
+  unreadableSessionIds: string[];
+}
+
+/**
+ * A page of the walk that follows a change of the key. No session changes by it, so
+ * it can be repeated at will.
+ */
+export interface ReencryptSessionsRequest {
+  /**
+   * The `write_key` that the replica must have; otherwise INVALID_ARGUMENT. Empty:
+   * it must have none, and attributes are decrypted.
+   */
+  keyId: string;
+  /** The `next_page_token` of the page before. */
+  pageToken: string;
+}
+
+/** The counts of one page. */
+export interface ReencryptSessionsResponse {
+  /** Sessions that were written anew, live or ended, with their history. */
+  rewritten: number;
+  /** Sessions that needed nothing. */
+  unchanged: number;
+  /** Sessions with a version that no key of this replica opens. It stays as it was. */
+  unreadable: number;
+  /** Sessions left as they were, because updates overtook every attempt. */
+  contended: number;
+  /** Empty on the last page, and on no other. */
+  nextPageToken: string;
+  /** The number of the 16 partitions that are not walked to their end yet. */
+  partitionsLeft: number;
 }
 
 /** The sessions to end. */
@@ -1663,7 +1698,7 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
 };
 
 function createBaseFindSessionsResponse(): FindSessionsResponse {
-  return { sessions: [], nextPageToken: "", partitionsLeft: 0 };
+  return { sessions: [], nextPageToken: "", partitionsLeft: 0, unreadableSessionIds: [] };
 }
 
 export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
@@ -1676,6 +1711,9 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
     }
     if (message.partitionsLeft !== 0) {
       writer.uint32(24).uint32(message.partitionsLeft);
+    }
+    for (const v of message.unreadableSessionIds) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -1717,6 +1755,14 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
             message.partitionsLeft = reader.uint32();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.unreadableSessionIds.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1735,6 +1781,189 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
   fromPartial<I extends Exact<DeepPartial<FindSessionsResponse>, I>>(object: I): FindSessionsResponse {
     const message = createBaseFindSessionsResponse();
     message.sessions = object.sessions?.map((e) => Session.fromPartial(e)) || [];
+    message.nextPageToken = object.nextPageToken ?? "";
+    message.partitionsLeft = object.partitionsLeft ?? 0;
+    message.unreadableSessionIds = object.unreadableSessionIds?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseReencryptSessionsRequest(): ReencryptSessionsRequest {
+  return { keyId: "", pageToken: "" };
+}
+
+export const ReencryptSessionsRequest: MessageFns<ReencryptSessionsRequest> = {
+  encode(message: ReencryptSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyId !== "") {
+      writer.uint32(10).string(message.keyId);
+    }
+    if (message.pageToken !== "") {
+      writer.uint32(18).string(message.pageToken);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReencryptSessionsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReencryptSessionsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.pageToken = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ReencryptSessionsRequest>, I>>(base?: I): ReencryptSessionsRequest {
+    return ReencryptSessionsRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ReencryptSessionsRequest>, I>>(object: I): ReencryptSessionsRequest {
+    const message = createBaseReencryptSessionsRequest();
+    message.keyId = object.keyId ?? "";
+    message.pageToken = object.pageToken ?? "";
+    return message;
+  },
+};
+
+function createBaseReencryptSessionsResponse(): ReencryptSessionsResponse {
+  return { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0, nextPageToken: "", partitionsLeft: 0 };
+}
+
+export const ReencryptSessionsResponse: MessageFns<ReencryptSessionsResponse> = {
+  encode(message: ReencryptSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.rewritten !== 0) {
+      writer.uint32(8).uint32(message.rewritten);
+    }
+    if (message.unchanged !== 0) {
+      writer.uint32(16).uint32(message.unchanged);
+    }
+    if (message.unreadable !== 0) {
+      writer.uint32(24).uint32(message.unreadable);
+    }
+    if (message.contended !== 0) {
+      writer.uint32(32).uint32(message.contended);
+    }
+    if (message.nextPageToken !== "") {
+      writer.uint32(42).string(message.nextPageToken);
+    }
+    if (message.partitionsLeft !== 0) {
+      writer.uint32(48).uint32(message.partitionsLeft);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReencryptSessionsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReencryptSessionsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.rewritten = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.unchanged = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.unreadable = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.contended = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.nextPageToken = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.partitionsLeft = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ReencryptSessionsResponse>, I>>(base?: I): ReencryptSessionsResponse {
+    return ReencryptSessionsResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ReencryptSessionsResponse>, I>>(object: I): ReencryptSessionsResponse {
+    const message = createBaseReencryptSessionsResponse();
+    message.rewritten = object.rewritten ?? 0;
+    message.unchanged = object.unchanged ?? 0;
+    message.unreadable = object.unreadable ?? 0;
+    message.contended = object.contended ?? 0;
     message.nextPageToken = object.nextPageToken ?? "";
     message.partitionsLeft = object.partitionsLeft ?? 0;
     return message;
@@ -2406,6 +2635,18 @@ export const AdminServiceService = {
       Buffer.from(BatchRevokeSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): BatchRevokeSessionsResponse => BatchRevokeSessionsResponse.decode(value),
   },
+  /** Writes stored attributes anew under the present key, a page at a time. */
+  reencryptSessions: {
+    path: "/coatcheck.v1.AdminService/ReencryptSessions" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReencryptSessionsRequest): Buffer =>
+      Buffer.from(ReencryptSessionsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReencryptSessionsRequest => ReencryptSessionsRequest.decode(value),
+    responseSerialize: (value: ReencryptSessionsResponse): Buffer =>
+      Buffer.from(ReencryptSessionsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ReencryptSessionsResponse => ReencryptSessionsResponse.decode(value),
+  },
   /** Ends every session of every tenant: break glass. */
   revokeAllSessions: {
     path: "/coatcheck.v1.AdminService/RevokeAllSessions" as const,
@@ -2443,6 +2684,8 @@ export interface AdminServiceServer extends UntypedServiceImplementation {
   findSessions: handleUnaryCall<FindSessionsRequest, FindSessionsResponse>;
   /** Ends the sessions of a list, as a search has found them, and no other. */
   batchRevokeSessions: handleUnaryCall<BatchRevokeSessionsRequest, BatchRevokeSessionsResponse>;
+  /** Writes stored attributes anew under the present key, a page at a time. */
+  reencryptSessions: handleUnaryCall<ReencryptSessionsRequest, ReencryptSessionsResponse>;
   /** Ends every session of every tenant: break glass. */
   revokeAllSessions: handleUnaryCall<RevokeAllSessionsRequest, RevokeAllSessionsResponse>;
   /** Tightens the deployment for a time. */
@@ -2529,6 +2772,22 @@ export interface AdminServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: BatchRevokeSessionsResponse) => void,
+  ): ClientUnaryCall;
+  /** Writes stored attributes anew under the present key, a page at a time. */
+  reencryptSessions(
+    request: ReencryptSessionsRequest,
+    callback: (error: ServiceError | null, response: ReencryptSessionsResponse) => void,
+  ): ClientUnaryCall;
+  reencryptSessions(
+    request: ReencryptSessionsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReencryptSessionsResponse) => void,
+  ): ClientUnaryCall;
+  reencryptSessions(
+    request: ReencryptSessionsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReencryptSessionsResponse) => void,
   ): ClientUnaryCall;
   /** Ends every session of every tenant: break glass. */
   revokeAllSessions(

@@ -136,6 +136,11 @@ export const ErrorReason = {
    * works. Nothing was applied.
    */
   SESSION_STILL_LIVE: 30,
+  /**
+   * KEY_UNAVAILABLE - UNAVAILABLE: the attributes of the session are encrypted, and no key of this
+   * replica opens them. The metadata names `key_id`. Nothing was applied.
+   */
+  KEY_UNAVAILABLE: 31,
 } as const;
 
 export type ErrorReason = typeof ErrorReason[keyof typeof ErrorReason];
@@ -172,4 +177,5 @@ export namespace ErrorReason {
   export type NOT_STARTED = typeof ErrorReason.NOT_STARTED;
   export type TENANT_LIMIT_REACHED = typeof ErrorReason.TENANT_LIMIT_REACHED;
   export type SESSION_STILL_LIVE = typeof ErrorReason.SESSION_STILL_LIVE;
+  export type KEY_UNAVAILABLE = typeof ErrorReason.KEY_UNAVAILABLE;
 }

@@ -423,13 +423,54 @@ export interface GetSessionRequest {
    * The subject that the session must be for, at most 256 bytes; otherwise
    * NOT_FOUND. Present and empty: it must be anonymous. Only with `tenant_id`.
    */
-  subject?: string | undefined;
+  subject?:
+    | string
+    | undefined;
+  /**
+   * Only the attributes with these keys, at most 64, and those of
+   * `attribute_prefix`. Without either: all.
+   */
+  attributeKeys: string[];
+  /**
+   * Only the attributes whose keys begin with this, such as the category
+   * "ui_state/", and those of `attribute_keys`. At most 128 bytes.
+   */
+  attributePrefix: string;
+  /** True if the earlier versions of the attributes are wanted too. */
+  includeHistory: boolean;
 }
 
 /** The session. */
 export interface GetSessionResponse {
   /** The session, with `ended` where it has ended. */
-  session: Session | undefined;
+  session:
+    | Session
+    | undefined;
+  /** Present with `include_history`, unless the authority knows of no history. */
+  history: AttributeHistory | undefined;
+}
+
+/** The attributes that a session had before its last updates. */
+export interface AttributeHistory {
+  /** Newest first, as many as the policy's `history_versions` at most. */
+  entries: AttributeHistory_Entry[];
+}
+
+/** The attributes that one update replaced. */
+export interface AttributeHistory_Entry {
+  /** The version of the session just before that update. */
+  version: bigint;
+  /** The `updated_at` of that version. */
+  updatedAt:
+    | Timestamp
+    | undefined;
+  /** Filtered as those of the session are. */
+  attributes: Map<string, string>;
+}
+
+export interface AttributeHistory_Entry_AttributesEntry {
+  key: string;
+  value: string;
 }
 
 /** The subject whose sessions to list. */
@@ -780,6 +821,11 @@ export interface RecoverSessionRequest {
    * the outcome is NOT_FOUND. Empty: any tenant of the caller.
    */
   tenantId: string;
+  /**
+   * The version whose attributes the new session begins with: the last one, or one
+   * of the history. Any other is INVALID_ARGUMENT and spends nothing. 0: the last.
+   */
+  restoreVersion: bigint;
 }
 
 /** The recovered session. */
@@ -809,7 +855,14 @@ export interface RecoverSessionResponse {
   /** The sessions that had to go so that this one fits, as in CreateSession. */
   evicted: string[];
   /** The end of the old session, where it cannot be recovered and has one. */
-  ended: SessionEnd | undefined;
+  ended:
+    | SessionEnd
+    | undefined;
+  /**
+   * The `restore_version` that was applied, only if VALID. An authority that knows
+   * of no history says 0, and has taken the last attributes.
+   */
+  restoredVersion: bigint;
 }
 
 function createBaseCreateSessionRequest(): CreateSessionRequest {
@@ -2628,7 +2681,14 @@ export const ReportRefusalsResponse: MessageFns<ReportRefusalsResponse> = {
 };
 
 function createBaseGetSessionRequest(): GetSessionRequest {
-  return { sessionId: "", tenantId: "", subject: undefined };
+  return {
+    sessionId: "",
+    tenantId: "",
+    subject: undefined,
+    attributeKeys: [],
+    attributePrefix: "",
+    includeHistory: false,
+  };
 }
 
 export const GetSessionRequest: MessageFns<GetSessionRequest> = {
@@ -2641,6 +2701,15 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
     }
     if (message.subject !== undefined) {
       writer.uint32(26).string(message.subject);
+    }
+    for (const v of message.attributeKeys) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.attributePrefix !== "") {
+      writer.uint32(42).string(message.attributePrefix);
+    }
+    if (message.includeHistory !== false) {
+      writer.uint32(48).bool(message.includeHistory);
     }
     return writer;
   },
@@ -2682,6 +2751,30 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
             message.subject = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.attributeKeys.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.attributePrefix = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.includeHistory = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2702,18 +2795,24 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
     message.sessionId = object.sessionId ?? "";
     message.tenantId = object.tenantId ?? "";
     message.subject = object.subject ?? undefined;
+    message.attributeKeys = object.attributeKeys?.map((e) => e) || [];
+    message.attributePrefix = object.attributePrefix ?? "";
+    message.includeHistory = object.includeHistory ?? false;
     return message;
   },
 };
 
 function createBaseGetSessionResponse(): GetSessionResponse {
-  return { session: undefined };
+  return { session: undefined, history: undefined };
 }
 
 export const GetSessionResponse: MessageFns<GetSessionResponse> = {
   encode(message: GetSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.session !== undefined) {
       Session.encode(message.session, writer.uint32(10).fork()).join();
+    }
+    if (message.history !== undefined) {
+      AttributeHistory.encode(message.history, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -2739,6 +2838,14 @@ export const GetSessionResponse: MessageFns<GetSessionResponse> = {
             message.session = Session.decode(reader, reader.uint32());
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.history = AttributeHistory.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2759,6 +2866,230 @@ export const GetSessionResponse: MessageFns<GetSessionResponse> = {
     message.session = (object.session !== undefined && object.session !== null)
       ? Session.fromPartial(object.session)
       : undefined;
+    message.history = (object.history !== undefined && object.history !== null)
+      ? AttributeHistory.fromPartial(object.history)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseAttributeHistory(): AttributeHistory {
+  return { entries: [] };
+}
+
+export const AttributeHistory: MessageFns<AttributeHistory> = {
+  encode(message: AttributeHistory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.entries) {
+      AttributeHistory_Entry.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AttributeHistory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAttributeHistory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.entries.push(AttributeHistory_Entry.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<AttributeHistory>, I>>(base?: I): AttributeHistory {
+    return AttributeHistory.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<AttributeHistory>, I>>(object: I): AttributeHistory {
+    const message = createBaseAttributeHistory();
+    message.entries = object.entries?.map((e) => AttributeHistory_Entry.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseAttributeHistory_Entry(): AttributeHistory_Entry {
+  return { version: 0n, updatedAt: undefined, attributes: new Map() };
+}
+
+export const AttributeHistory_Entry: MessageFns<AttributeHistory_Entry> = {
+  encode(message: AttributeHistory_Entry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.version !== 0n) {
+      if (BigInt.asUintN(64, message.version) !== message.version) {
+        throw new globalThis.Error("value provided for field message.version of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.version);
+    }
+    if (message.updatedAt !== undefined) {
+      Timestamp.encode(message.updatedAt, writer.uint32(18).fork()).join();
+    }
+    message.attributes.forEach((value, key) => {
+      AttributeHistory_Entry_AttributesEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AttributeHistory_Entry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAttributeHistory_Entry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.version = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.updatedAt = Timestamp.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = AttributeHistory_Entry_AttributesEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.attributes.set(entry3.key, entry3.value);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<AttributeHistory_Entry>, I>>(base?: I): AttributeHistory_Entry {
+    return AttributeHistory_Entry.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<AttributeHistory_Entry>, I>>(object: I): AttributeHistory_Entry {
+    const message = createBaseAttributeHistory_Entry();
+    message.version = (object.version !== undefined && object.version !== null) ? BigInt(object.version) : 0n;
+    message.updatedAt = (object.updatedAt !== undefined && object.updatedAt !== null)
+      ? Timestamp.fromPartial(object.updatedAt)
+      : undefined;
+    message.attributes = (() => {
+      const m = new Map();
+      (object.attributes as Map<string, string> ?? new Map()).forEach((value, key) => {
+        if (value !== undefined) {
+          m.set(key, globalThis.String(value));
+        }
+      });
+      return m;
+    })();
+    return message;
+  },
+};
+
+function createBaseAttributeHistory_Entry_AttributesEntry(): AttributeHistory_Entry_AttributesEntry {
+  return { key: "", value: "" };
+}
+
+export const AttributeHistory_Entry_AttributesEntry: MessageFns<AttributeHistory_Entry_AttributesEntry> = {
+  encode(message: AttributeHistory_Entry_AttributesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AttributeHistory_Entry_AttributesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAttributeHistory_Entry_AttributesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<AttributeHistory_Entry_AttributesEntry>, I>>(
+    base?: I,
+  ): AttributeHistory_Entry_AttributesEntry {
+    return AttributeHistory_Entry_AttributesEntry.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<AttributeHistory_Entry_AttributesEntry>, I>>(
+    object: I,
+  ): AttributeHistory_Entry_AttributesEntry {
+    const message = createBaseAttributeHistory_Entry_AttributesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -4507,7 +4838,7 @@ export const RevokeTenantSessionsResponse: MessageFns<RevokeTenantSessionsRespon
 };
 
 function createBaseRecoverSessionRequest(): RecoverSessionRequest {
-  return { recoveryToken: "", requestId: "", tenantId: "" };
+  return { recoveryToken: "", requestId: "", tenantId: "", restoreVersion: 0n };
 }
 
 export const RecoverSessionRequest: MessageFns<RecoverSessionRequest> = {
@@ -4520,6 +4851,12 @@ export const RecoverSessionRequest: MessageFns<RecoverSessionRequest> = {
     }
     if (message.tenantId !== "") {
       writer.uint32(26).string(message.tenantId);
+    }
+    if (message.restoreVersion !== 0n) {
+      if (BigInt.asUintN(64, message.restoreVersion) !== message.restoreVersion) {
+        throw new globalThis.Error("value provided for field message.restoreVersion of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.restoreVersion);
     }
     return writer;
   },
@@ -4561,6 +4898,14 @@ export const RecoverSessionRequest: MessageFns<RecoverSessionRequest> = {
             message.tenantId = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.restoreVersion = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4581,6 +4926,9 @@ export const RecoverSessionRequest: MessageFns<RecoverSessionRequest> = {
     message.recoveryToken = object.recoveryToken ?? "";
     message.requestId = object.requestId ?? "";
     message.tenantId = object.tenantId ?? "";
+    message.restoreVersion = (object.restoreVersion !== undefined && object.restoreVersion !== null)
+      ? BigInt(object.restoreVersion)
+      : 0n;
     return message;
   },
 };
@@ -4594,6 +4942,7 @@ function createBaseRecoverSessionResponse(): RecoverSessionResponse {
     recoveryToken: "",
     evicted: [],
     ended: undefined,
+    restoredVersion: 0n,
   };
 }
 
@@ -4619,6 +4968,12 @@ export const RecoverSessionResponse: MessageFns<RecoverSessionResponse> = {
     }
     if (message.ended !== undefined) {
       SessionEnd.encode(message.ended, writer.uint32(58).fork()).join();
+    }
+    if (message.restoredVersion !== 0n) {
+      if (BigInt.asUintN(64, message.restoredVersion) !== message.restoredVersion) {
+        throw new globalThis.Error("value provided for field message.restoredVersion of type uint64 too large");
+      }
+      writer.uint32(64).uint64(message.restoredVersion);
     }
     return writer;
   },
@@ -4692,6 +5047,14 @@ export const RecoverSessionResponse: MessageFns<RecoverSessionResponse> = {
             message.ended = SessionEnd.decode(reader, reader.uint32());
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.restoredVersion = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4722,6 +5085,9 @@ export const RecoverSessionResponse: MessageFns<RecoverSessionResponse> = {
     message.ended = (object.ended !== undefined && object.ended !== null)
       ? SessionEnd.fromPartial(object.ended)
       : undefined;
+    message.restoredVersion = (object.restoredVersion !== undefined && object.restoredVersion !== null)
+      ? BigInt(object.restoredVersion)
+      : 0n;
     return message;
   },
 };

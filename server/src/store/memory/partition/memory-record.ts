@@ -6,7 +6,7 @@ import { idleDeadlineMs, isTouchDue } from "../../../session/rules/liveness.js";
 import type { TokenSlots } from "../../../session/rules/token-slots.js";
 import type { CreateCommand } from "../../commands/create-session.js";
 import type { Precondition } from "../../commands/precondition.js";
-import type { SessionRecord } from "../../commands/session-record.js";
+import type { EarlierFacts, SessionRecord } from "../../commands/session-record.js";
 
 /** A session as the memory store keeps it. Fields that never change are readonly. */
 export interface MemoryRecord {
@@ -28,6 +28,8 @@ export interface MemoryRecord {
   /** Its place in its subject's index is this and its creation, see `subject-index.ts`. */
   indexedFrom: number;
   facts: Buffer;
+  /** The facts before the last updates, newest first. */
+  history: readonly EarlierFacts[];
   checked: CheckedFacts;
   lastSeenAtMs: number;
   updatedAtMs: number;

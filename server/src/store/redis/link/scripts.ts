@@ -37,6 +37,7 @@ export const SCRIPT_NAMES = [
   "settle_sessions",
   "touch_sessions",
   "update_session",
+  "rewrite_session",
   "validate_batch",
   "validate_readonly",
   "validate_session",

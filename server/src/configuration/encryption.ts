@@ -1,0 +1,58 @@
+import { createSecretKey, type KeyObject } from "node:crypto";
+
+import { z } from "zod";
+
+import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { type Keyring, NO_KEYS } from "../session/cipher.js";
+import { name } from "./fields.js";
+
+/** Keys of one file: a new one each month, for the longest life of a session and more. */
+const ENCRYPTION_KEYS_MAX = 16;
+/** A key is one short line; a larger file is another file. */
+const KEY_FILE_BYTES_MAX = 1024;
+const KEY_IN_BASE64 = /^[A-Za-z0-9+/]{43}=$/;
+
+/** The `encryption` section. It names files, so that the configuration holds no secret. */
+export const encryptionSchema = z.strictObject({
+  keys: z.array(z.strictObject({ id: name(), file: z.string() })).max(ENCRYPTION_KEYS_MAX),
+  write_key: name().optional(),
+});
+
+/**
+ * Reads the keys. Throws a `RangeError` that names the entry, and neither content nor path: a key
+ * may stand there by mistake.
+ */
+export function readKeyring(
+  section: z.output<typeof encryptionSchema> | undefined,
+  before: Keyring = NO_KEYS,
+): Keyring {
+  const keys = new Map<string, KeyObject>();
+  for (const [index, { id, file }] of (section?.keys ?? []).entries()) {
+    const entry = `encryption.keys[${index}]`;
+    if (keys.has(id)) throw new RangeError(`${entry}.id: it must be named once in the file`);
+    const key = readKey(`${entry}.file`, file);
+    if (before.keys.get(id)?.equals(key) === false) {
+      throw new RangeError(`${entry}.id: it must be a new id, because the file has a new key`);
+    }
+    keys.set(id, key);
+  }
+  const id = section?.write_key;
+  if (id === undefined) return { keys, writeKey: undefined };
+  const key = keys.get(id);
+  if (key === undefined) {
+    throw new RangeError("encryption.write_key: it must be the id of one of encryption.keys");
+  }
+  return { keys, writeKey: { id, key } };
+}
+
+function readKey(field: string, path: string): KeyObject {
+  let text: string;
+  try {
+    text = readSmallFile(path, KEY_FILE_BYTES_MAX).toString("latin1").trim();
+  } catch (error) {
+    if (!(error instanceof UnreadableFileError)) throw error;
+    throw new RangeError(`${field}: it ${error.why}`);
+  }
+  if (!KEY_IN_BASE64.test(text)) throw new RangeError(`${field}: it must hold 32 bytes in base64`);
+  return createSecretKey(text, "base64");
+}

@@ -1,0 +1,81 @@
+import { Session } from "@coatcheck/proto";
+
+import type { Keyring } from "../../session/cipher.js";
+import type { RotateCommand } from "../../store/commands/rotate-session.js";
+import type { SessionRecord } from "../../store/commands/session-record.js";
+import type { SessionStore } from "../../store/session-store.js";
+import { StoreUnavailableError } from "../../store/store-error.js";
+import { keyUnavailable, opened, openFacts, sealFacts } from "./encrypted-facts.js";
+
+/**
+ * Wraps a store so that attributes are encrypted on their way in and decrypted on their way out:
+ * no handler can forget it. A read that no key opens rejects with KEY_UNAVAILABLE.
+ *
+ * Validations and searches show facts as they are stored, and their handlers open them: one
+ * session without a key must not fail the others of a batch, and a follower needs none.
+ */
+export function encryptingStore(inner: SessionStore, keyring: () => Keyring): SessionStore {
+  function seal(sessionId: string, facts: Buffer): Buffer {
+    return sealFacts(keyring(), { sessionId, facts });
+  }
+  // The change has been made, so no failure may say that nothing was applied (R5).
+  function shown<Result extends { readonly record: SessionRecord }>(result: Result): Result {
+    const facts = openFacts(keyring(), result.record);
+    if (facts === undefined) throw new StoreUnavailableError("No key opens the result", "unknown");
+    return { ...result, record: { ...result.record, facts } };
+  }
+  return {
+    ...inner,
+    create: async (command, isAwaited) => {
+      const facts = seal(command.sessionId, command.facts);
+      const result = await inner.create({ ...command, facts }, isAwaited);
+      return result.kind === "created" ? shown(result) : result;
+    },
+    update: async (command) => {
+      const facts = command.facts && seal(command.sessionId, command.facts);
+      const result = await inner.update({ ...command, facts });
+      return result.kind === "updated" ? shown(result) : result;
+    },
+    rotate: async (command) => {
+      const { sessionId, raised } = command;
+      if (keyring().keys.size > 0) await refuseUnreadable(inner, keyring(), command);
+      const sealed = raised && { ...raised, facts: seal(sessionId, raised.facts) };
+      const result = await inner.rotate({ ...command, raised: sealed });
+      return result.kind === "rotated" ? shown(result) : result;
+    },
+    read: async (sessionId, precondition, options) => {
+      const record = await inner.read(sessionId, precondition, options);
+      const history = record?.history?.map((entry) => opened(keyring(), { ...entry, sessionId }));
+      return record && { ...opened(keyring(), record), ...(history && { history }) };
+    },
+    list: async (query) => {
+      const page = await inner.list(query);
+      const records = page.records.map((record) => opened(keyring(), record, query.tenantId));
+      return { ...page, records };
+    },
+  };
+}
+
+/**
+ * Refuses to retire a token whose successor could not be handed out: its holder would be logged
+ * out. A token that is not valid goes on to the store, which ends the session if it was stolen.
+ */
+async function refuseUnreadable(
+  inner: SessionStore,
+  keyring: Keyring,
+  { sessionId, precondition, presentedDigest }: RotateCommand,
+): Promise<void> {
+  const record = await inner.read(sessionId, precondition);
+  if (record === undefined || openFacts(keyring, record) !== undefined) return;
+  const { outcome } = await inner.validate({
+    sessionId,
+    tokenDigest: presentedDigest,
+    tenantId: Session.decode(record.facts).tenantId,
+    touch: false,
+    audienceClientIds: [],
+    binding: undefined,
+    requirements: undefined,
+    minRevision: undefined,
+  });
+  if (outcome === "valid") throw keyUnavailable(record);
+}

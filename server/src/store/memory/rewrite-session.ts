@@ -1,0 +1,11 @@
+import type { RewriteCommand, RewriteResult } from "../commands/rewrite-session.js";
+import type { MemoryPartition } from "./partition/memory-partition.js";
+
+/** Replaces the bytes of a session's facts and history under a version check. */
+export function rewriteSession(partition: MemoryPartition, command: RewriteCommand): RewriteResult {
+  const record = partition.records.get(command.sessionId);
+  if (record?.version !== command.expectedVersion) return "overtaken";
+  record.facts = command.facts;
+  record.history = command.history;
+  return "rewritten";
+}

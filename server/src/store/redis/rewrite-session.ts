@@ -1,0 +1,24 @@
+import { partitionOf } from "../../session/partition.js";
+import type { RewriteCommand, RewriteResult } from "../commands/rewrite-session.js";
+import { unexpected } from "./link/mutation.js";
+import type { RedisLink } from "./link/redis-link.js";
+import { packHistory } from "./reply/packed-history.js";
+import { ReplyList } from "./reply/reply.js";
+
+/** Replaces the bytes of a session's facts and history. */
+export async function rewriteSession(
+  link: RedisLink,
+  { sessionId, expectedVersion, facts, history }: RewriteCommand,
+): Promise<RewriteResult> {
+  const partition = partitionOf(sessionId);
+  const reply = await link.run("rewrite_session", {
+    partition,
+    attempt: "rewrite a session",
+    keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
+    args: [String(expectedVersion), facts, packHistory(history)],
+  });
+  const status = new ReplyList(reply).text(0);
+  if (status === "REWRITTEN") return "rewritten";
+  if (status === "OVERTAKEN") return "overtaken";
+  throw unexpected("rewrite_session", status);
+}

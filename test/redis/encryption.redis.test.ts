@@ -1,0 +1,187 @@
+// Encrypted attributes in a real Redis: a change of the key, and a replica from before (S-57).
+
+import { randomInt } from "node:crypto";
+
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
+import fc from "fast-check";
+import { describe, expect, inject, it, onTestFinished } from "vitest";
+
+import { startChild } from "../support/child.js";
+import { earlierBuild } from "../support/earlier-build.js";
+import { type Keys, startKeyedAuthority } from "../support/keyed-authority.js";
+import { runOperator } from "../support/operator.js";
+import { createRedisHarness, keysOf } from "../support/redis-harness.js";
+import { failure, SessionApi } from "../support/session-api.js";
+import { boundStore } from "../support/wrapped-store.js";
+
+const url = inject("redisUrl");
+const CANARY = "canary/";
+const RECORDS = 48;
+
+const text = fc.string({ unit: "binary", maxLength: 100, size: "max" });
+const attributes = fc
+  .array(
+    fc.tuple(
+      fc.nat(9).map((number) => `${CANARY}${number}`),
+      text,
+    ),
+  )
+  .map((entries) => new Map(entries));
+const record = fc.record({
+  first: attributes,
+  updates: fc.array(attributes, { maxLength: 3 }),
+  isRevoked: fc.boolean(),
+});
+
+async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<void>) {
+  const harness = await createRedisHarness(url);
+  onTestFinished(() => harness.close());
+  const { namespace, redis } = harness;
+  const authority = await startKeyedAuthority(keys, {
+    createStore: (options) => {
+      const store = createRedisStore({ ...options, url, namespace, dangerousRedis: true });
+      const rewrite: typeof store.sessions.rewrite = async (command) => {
+        await beforeRewrite?.(command.sessionId);
+        return await store.sessions.rewrite(command);
+      };
+      return { ...boundStore(store), sessions: { ...store.sessions, rewrite } };
+    },
+  });
+  onTestFinished(authority.close);
+  async function stored(): Promise<string> {
+    const records = (await keysOf(redis, namespace)).filter((key) => key.includes(":s:"));
+    return (await Promise.all(records.map((key) => redis.hvals(key)))).join();
+  }
+  return { ...authority, namespace, stored };
+}
+
+/** Makes the records of a seed, and returns a function that reads all their state. */
+async function fill(api: SessionApi, seed: number) {
+  const made: { sessionId: string; token: string }[] = [];
+  for (const { first, updates, isRevoked } of fc.sample(record, { seed, numRuns: RECORDS / 2 })) {
+    const { session, token } = await api.create({
+      subject: `${seed}/${made.length}`,
+      attributes: first,
+    });
+    const sessionId = session?.sessionId ?? "";
+    for (const set of updates) {
+      await api.update({
+        sessionId,
+        set,
+        remove: [...first.keys()].filter((key) => !set.has(key)),
+      });
+    }
+    if (isRevoked) await api.revoke({ target: { $case: "token", value: token } });
+    made.push({ sessionId, token });
+  }
+  return async () => {
+    const states = [];
+    for (const { sessionId, token } of made) {
+      const { session, history } = await api.get(sessionId, { includeHistory: true });
+      const versions = [session, ...(history?.entries ?? []), (await api.validate(token)).session];
+      expect(history?.entries).toHaveLength(Math.min(2, Number(session?.version) - 1));
+      states.push(versions.map((each) => [each?.version, each?.attributes]));
+    }
+    return states;
+  };
+}
+
+describe("an encrypted record", () => {
+  it("has no attribute in plain, and a version that earlier scripts cannot read", async () => {
+    const { api, stored } = await start({ ids: ["a"], write: "a" });
+
+    await api.create({ attributes: new Map([[CANARY, CANARY]]) });
+
+    expect(await stored()).not.toContain(CANARY);
+    expect((await stored()).split(",")).toContain("e1");
+  });
+});
+
+describe("random records", () => {
+  it("have the same state with and without encryption, before and after a key rotation killed midway", async () => {
+    const seed = Number(process.env["COATCHECK_TEST_SEED"] ?? randomInt(2 ** 30));
+    let rewrites = 0;
+    const plain = await start({ ids: [] });
+    const keyed = await start({ ids: [] }, async () => {
+      rewrites += 1;
+      if (rewrites !== RECORDS / 2) return;
+      await killed.kill("SIGKILL");
+      throw new Error("The replica goes no further either");
+    });
+    const expected = [
+      await (await fill(plain.api, seed))(),
+      await (await fill(plain.api, seed + 1))(),
+    ];
+    const fromBefore = await fill(keyed.api, seed);
+    keyed.useKeys({ ids: ["old-key"], write: "old-key" });
+    const encrypted = await fill(keyed.api, seed + 1);
+    async function compare(): Promise<void> {
+      expect([await fromBefore(), await encrypted()], `seed ${seed}`).toEqual(expected);
+    }
+    await compare();
+    keyed.useKeys({ ids: ["old-key", "new-key"], write: "new-key" });
+    const args = ["--target", keyed.address, "--json", "sessions", "reencrypt", "--to", "new-key"];
+
+    const killed = startChild("server/src/cli/coatcheck.ts", { args });
+    expect(await killed.exited).toMatchObject({ signal: "SIGKILL" });
+
+    expect(await keyed.stored()).toMatch(/old-key|canary/);
+    expect(await keyed.stored()).toContain("new-key");
+    await compare();
+    const place = /--resume (\S+)/.exec(killed.stderr)?.[1] ?? "";
+    expect(await runOperator([...args, "--resume", place])).toMatchObject({ code: 0 });
+    keyed.useKeys({ ids: ["new-key"], write: "new-key" });
+    await compare();
+    expect(await keyed.stored()).not.toMatch(/old-key|canary/);
+  });
+});
+
+describe("a replica from before encryption", () => {
+  const earlier = earlierBuild();
+
+  it.skipIf(earlier === undefined)(
+    "neither shows nor changes an encrypted session, and revokes it",
+    async () => {
+      const { api, namespace } = await start({ ids: ["a"], write: "a" });
+      const set = new Map([["restricted", "yes"]]);
+      const [created, updated, bare] = [
+        await api.create({ attributes: set }),
+        await api.create(),
+        await api.create(),
+      ];
+      await api.update({ sessionId: updated.session?.sessionId ?? "", set });
+      const before = await api.create({ subject: "bob", attributes: set });
+      const raised = await api.rotate({
+        token: before.token,
+        trigger: RotationTrigger.LOGIN,
+        aal: 2,
+      });
+      const replica = await earlier?.startAuthority({
+        COATCHECK_REDIS_URL: url,
+        COATCHECK_NAMESPACE: namespace,
+      });
+      const old = new SessionApi(replica?.address ?? "");
+      onTestFinished(async () => {
+        old.close();
+        await replica?.child.kill("SIGKILL");
+      });
+      // It waits for Redis no longer than in production, which a busy machine may exceed.
+      const patience = { timeout: 150_000 };
+      await expect
+        .poll(() => old.validate(bare.token), patience)
+        .toMatchObject({ outcome: ValidationOutcome.VALID });
+
+      for (const { token, session } of [created, updated, raised]) {
+        const change = { sessionId: session?.sessionId ?? "", set: new Map([["cart", "7"]]) };
+        expect((await failure(old.validate(token))).code).toBe("UNAVAILABLE");
+        await failure(old.update(change));
+        expect((await api.validate(token)).session?.attributes).toEqual(set);
+        await expect
+          .poll(() => old.revoke({ target: { $case: "token", value: token } }), patience)
+          .toMatchObject({ found: true });
+        expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
+      }
+    },
+  );
+});

@@ -1,0 +1,46 @@
+import { createSecretKey } from "node:crypto";
+
+import { openFacts, sealFacts } from "#server/rpc/wire/encrypted-facts.js";
+import { encodeFacts } from "#server/rpc/wire/session-codec.js";
+import { Session } from "@coatcheck/proto";
+import { describe, expect, it } from "vitest";
+
+const key = createSecretKey(Buffer.alloc(32, 7));
+const keyring = { keys: new Map([["a", key]]), writeKey: { id: "a", key } };
+const bare = Session.create({ sessionId: "one", tenantId: "acme" });
+const plain = {
+  sessionId: "one",
+  facts: encodeFacts({ ...bare, attributes: new Map([["cart", "7"]]) }),
+};
+const sealed = { sessionId: "one", facts: sealFacts(keyring, plain) };
+
+describe("encrypted facts, S-57", () => {
+  it("are a session without attributes to whoever has no key, and never the same twice", () => {
+    expect(Session.decode(sealed.facts)).toEqual(bare);
+    expect(sealFacts(keyring, plain)).not.toEqual(sealed.facts);
+  });
+
+  it("open for their own tenant and session alone", () => {
+    expect(openFacts(keyring, sealed)).toEqual(plain.facts);
+    expect(openFacts(keyring, sealed, "globex")).toBeUndefined();
+    expect(openFacts(keyring, { ...sealed, sessionId: "two" })).toBeUndefined();
+  });
+
+  it("do not open with a byte of them changed", () => {
+    for (let at = 2; at < sealed.facts.length - encodeFacts(bare).length; at += 1) {
+      const facts = Buffer.from(sealed.facts);
+      facts.writeUInt8(facts.readUInt8(at) ^ 1, at);
+
+      expect(openFacts(keyring, { ...sealed, facts }, "acme")).toBeUndefined();
+    }
+  });
+
+  it("open as they were stored when the format was new", () => {
+    const facts = Buffer.from(
+      "wj6qAAFhAQEBAQEBAQEBAQEBJd2ghoG/nFKHzHHrpL+S0NiYTCQrAIdH1rCwKgoDb25lEgRhY21l",
+      "base64",
+    );
+
+    expect(openFacts(keyring, { ...sealed, facts })).toEqual(plain.facts);
+  });
+});
