@@ -1,4 +1,4 @@
-// Encrypted attributes in a real Redis: a change of the key, and a replica from before (S-57).
+// Encrypted attributes in a real Redis: a change of the key, and a replica from before (S-58).
 
 import { randomInt } from "node:crypto";
 

@@ -136,7 +136,7 @@ describe("the history", () => {
   });
 });
 
-describe("encrypted attributes, S-57", () => {
+describe("encrypted attributes, S-58", () => {
   it("follow a session through login, step-up and recovery, and are never stored in plain", async () => {
     const { api, stored, idleOut } = await start();
     const trigger = RotationTrigger.LOGIN;

@@ -7,7 +7,7 @@ import {
 } from "node:crypto";
 
 /*
- * Encrypts bytes for one session with AES-256-GCM (S-57): nonce, ciphertext, tag.
+ * Encrypts bytes for one session with AES-256-GCM (S-58): nonce, ciphertext, tag.
  *
  * Random nonces are safe for 2^32 messages under one key, which a busy deployment writes in
  * weeks. So each session has a key of its own: the HMAC-SHA-256, under the configured key, of its

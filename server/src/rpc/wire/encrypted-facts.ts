@@ -6,7 +6,7 @@ import { encodeFacts } from "./session-codec.js";
 import { RpcError } from "./status.js";
 
 /*
- * Facts whose attributes are encrypted (S-57). They are still a `Session`, to be decoded and
+ * Facts whose attributes are encrypted (S-58). They are still a `Session`, to be decoded and
  * searched without a key: one without attributes that begins with the reserved field 1000.
  *
  *   MARK · length of the field (2 bytes) · length of the key id (1) · key id · ciphertext · the rest

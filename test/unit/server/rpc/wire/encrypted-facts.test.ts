@@ -14,7 +14,7 @@ const plain = {
 };
 const sealed = { sessionId: "one", facts: sealFacts(keyring, plain) };
 
-describe("encrypted facts, S-57", () => {
+describe("encrypted facts, S-58", () => {
   it("are a session without attributes to whoever has no key, and never the same twice", () => {
     expect(Session.decode(sealed.facts)).toEqual(bare);
     expect(sealFacts(keyring, plain)).not.toEqual(sealed.facts);
