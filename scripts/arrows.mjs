@@ -32,7 +32,6 @@ export const ARROWS = {
       ...["base", "session", "session/rules", "store", "store/commands"],
       ...["store/redis/reply", "store/redis/link", "store/redis/failover", "store/redis/doctor"],
     ],
-    audit: ["base", "session", "store", "store/commands"],
     "watch/tail": ["base", "session", "store"],
     "watch/stream": ["base", "session", "store", "watch/tail"],
     "watch/sync": ["base", "session", "store", "watch/tail", "watch/stream"],
@@ -42,6 +41,7 @@ export const ARROWS = {
     configuration: ["base", "session", "callers", "store/redis/link", "transport"],
     "configuration/environment": ["base", "session", "transport", "telemetry", "configuration"],
     "rpc/wire": ["session", "session/rules", "store", "store/commands", "watch/tail", "watch/sync"],
+    audit: ["base", "session", "store", "store/commands", "rpc/wire"],
     "rpc/rules": ["session", "store", "rpc/wire"],
     "rpc/admission": [
       ...["base", "session", "store", "store/commands", "callers", "transport"],
@@ -80,7 +80,7 @@ export const ARROWS = {
     "cli/import": ["base", "store/redis/foreign", "rpc/wire"],
     "cli/operator": [
       ...["base", "store/redis/link", "store/redis/doctor", "transport", "configuration"],
-      ...["configuration/environment", "rpc/wire", ".", "cli/probe"],
+      ...["configuration/environment", "rpc/wire", "audit", ".", "cli/probe"],
       ...["store/redis/foreign", "cli/import"],
     ],
     cli: ["base", "configuration/environment", "cli/operator"],

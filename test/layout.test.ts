@@ -14,7 +14,7 @@ const WORKSPACES: readonly Workspace[] = ["server", "client"];
 
 const FILES_MAX = 16;
 /** Folders with a file for each operation, of the store, the session service or the operator: one stem, one file. */
-const OPERATIONS_MAX = 24;
+const OPERATIONS_MAX = 25;
 const OPERATION_FOLDERS = [
   "store/commands",
   "store/memory",

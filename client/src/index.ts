@@ -19,6 +19,7 @@ export type {
   GetOptions,
   LifetimeOptions,
   ListOptions,
+  RecoverOptions,
   RequestOptions,
   RevokeOptions,
   RevokeSubjectOptions,
@@ -63,6 +64,7 @@ export type { EventTarget, RevocationEvent, Tenants } from "./base/event.js";
 export type { Randomness } from "./base/random.js";
 export type { Revision } from "./base/revision.js";
 export type {
+  AttributeVersion,
   BindingField,
   BindingMode,
   BindingPolicy,

@@ -1,6 +1,6 @@
 import { SessionAuthorityError } from "./base/errors.js";
 import type { RevocationEvent } from "./base/event.js";
-import type { Session } from "./base/session.js";
+import type { AttributeVersion, Session } from "./base/session.js";
 import { Token, type TokenLike } from "./base/token.js";
 import { ClientCore } from "./client-core.js";
 import type { EndedSession } from "./following/ended-session.js";
@@ -9,7 +9,7 @@ import type {
   CreateOptions,
   GetOptions,
   ListOptions,
-  RequestOptions,
+  RecoverOptions,
   RevokeOptions,
   RevokeSubjectOptions,
   RevokeTenantOptions,
@@ -70,6 +70,8 @@ export interface SessionClient extends AsyncDisposable {
   create(options: CreateOptions): Promise<CreatedSession>;
   /** Reads a session of the tenant, live or ended, from the authority. */
   get(sessionId: string, options?: GetOptions): Promise<Session>;
+  /** Reads the attributes before the last updates, newest first, where the policy keeps them. */
+  history(sessionId: string, options?: GetOptions): Promise<readonly AttributeVersion[]>;
   /** Lists a subject's live sessions, oldest first, from the authority. */
   list(subject: string, options?: ListOptions): Promise<SessionPage>;
   /** Changes the attributes of a live session of the tenant. */
@@ -77,7 +79,7 @@ export interface SessionClient extends AsyncDisposable {
   /** Replaces a token. If it may not be replaced, that is an answer and no error. */
   rotate(token: TokenLike, options: RotateOptions): Promise<Rotation>;
   /** Continues a session that ended by idleness as a new one, once. A refusal is an answer. */
-  recover(recoveryToken: TokenLike, options?: RequestOptions): Promise<Recovery>;
+  recover(recoveryToken: TokenLike, options?: RecoverOptions): Promise<Recovery>;
   /** Exchanges the old id of an imported session for its first token. A refusal is an answer. */
   exchange(foreignId: string, options?: RequestOptions): Promise<Exchange>;
   /** Passes on a logout in the store that sessions are imported from, by the old id. */
@@ -191,6 +193,10 @@ class AuthorityClient implements SessionClient {
     return await this.#open(async () => await this.#mutations.get(sessionId, options));
   }
 
+  async history(sessionId: string, options: GetOptions = {}): Promise<readonly AttributeVersion[]> {
+    return await this.#open(async () => await this.#mutations.history(sessionId, options));
+  }
+
   async list(subject: string, options: ListOptions = {}): Promise<SessionPage> {
     return await this.#open(async () => await this.#mutations.list(subject, options));
   }
@@ -203,7 +209,7 @@ class AuthorityClient implements SessionClient {
     return await this.#open(async () => await this.#mutations.rotate(token, options));
   }
 
-  async recover(recoveryToken: TokenLike, options: RequestOptions = {}): Promise<Recovery> {
+  async recover(recoveryToken: TokenLike, options: RecoverOptions = {}): Promise<Recovery> {
     return await this.#open(async () => await this.#mutations.recover(recoveryToken, options));
   }
 

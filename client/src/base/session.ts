@@ -126,3 +126,6 @@ export interface ValidationReply {
   readonly recoverableForMs?: number | undefined;
   readonly ended: SessionEnd | undefined;
 }
+
+/** The attributes that a session had before an update, with its version and instant of then. */
+export type AttributeVersion = Pick<Session, "version" | "updatedAtMs" | "attributes">;

@@ -2,6 +2,7 @@ import type { SessionAuthorityError } from "../base/errors.js";
 import type { SyncReply, WatchMessage } from "../base/event.js";
 import type { Revision } from "../base/revision.js";
 import type {
+  AttributeVersion,
   BindingField,
   Device,
   InitiatingEntity,
@@ -119,6 +120,8 @@ interface OwnerCall {
 /** A session to read. */
 export interface GetCall extends OwnerCall {
   readonly sessionId: string;
+  readonly keys?: readonly string[] | undefined;
+  readonly prefix?: string | undefined;
 }
 
 /** A request for a page of a subject's live sessions. */
@@ -190,6 +193,7 @@ export interface RecoverCall {
   readonly tenantId: string;
   readonly recoveryToken: string;
   readonly requestId: string;
+  readonly restoreVersion?: number | undefined;
 }
 
 /** The new session, or the reason there is none. */
@@ -197,6 +201,7 @@ export interface RecoverReply extends Omit<CreateReply, "session"> {
   readonly outcome: ValidationOutcome;
   readonly session: Session | undefined;
   readonly ended: SessionEnd | undefined;
+  readonly restoredVersion?: number | undefined;
 }
 
 /** A session by its id in the store that it was imported from. */
@@ -326,6 +331,7 @@ export interface Transport {
   reportRefusals(call: ReportCall, options: CallOptions): Promise<void>;
   create(call: CreateCall, options: CallOptions): Promise<CreateReply>;
   get(call: GetCall, options: CallOptions): Promise<Session>;
+  history(call: GetCall, options: CallOptions): Promise<readonly AttributeVersion[]>;
   list(call: ListCall, options: CallOptions): Promise<ListReply>;
   update(call: UpdateCall, options: CallOptions): Promise<UpdateReply>;
   rotate(call: RotateCall, options: CallOptions): Promise<RotateReply>;

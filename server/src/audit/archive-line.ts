@@ -1,7 +1,12 @@
 import { Session } from "@coatcheck/proto";
+import { z } from "zod";
 
+import { keyIdOf, openFacts } from "../rpc/wire/encrypted-facts.js";
+import type { Keyring } from "../session/cipher.js";
 import type { SessionRecord } from "../store/commands/session-record.js";
 import { nameOf } from "./audit-line.js";
+
+const LINE = z.looseObject({ session_id: z.string().optional(), encrypted: z.string().optional() });
 
 /** Writes an ended session as one line of JSON, without the fields that are empty. */
 export function formatEnded(record: SessionRecord): string {
@@ -25,6 +30,22 @@ export function formatEnded(record: SessionRecord): string {
   );
 }
 
+/** Returns a line with its attributes in plain; undefined where it is damaged, or no key opens it. */
+export function decryptLine(keyring: Keyring, line: string): string | undefined {
+  try {
+    const { encrypted, ...rest } = LINE.parse(JSON.parse(line));
+    if (encrypted === undefined) return line;
+    const stored = { sessionId: rest.session_id ?? "", facts: Buffer.from(encrypted, "base64") };
+    const facts = openFacts(keyring, stored);
+    return (
+      facts &&
+      JSON.stringify({ ...rest, attributes: Object.fromEntries(Session.decode(facts).attributes) })
+    );
+  } catch {
+    return undefined;
+  }
+}
+
 function factsOf({ facts }: SessionRecord): Readonly<Record<string, unknown>> {
   let session: Session;
   try {
@@ -33,6 +54,7 @@ function factsOf({ facts }: SessionRecord): Readonly<Record<string, unknown>> {
     // One damaged record must not keep those behind it from being written.
     return { unreadable: facts.toString("base64") };
   }
+  const keyId = keyIdOf(facts);
   const { device, authenticatedAt } = session;
   return {
     tenant_id: session.tenantId,
@@ -49,6 +71,8 @@ function factsOf({ facts }: SessionRecord): Readonly<Record<string, unknown>> {
     aal: session.aal,
     amr: session.amr,
     replaces_session_id: session.replacesSessionId,
-    attributes: Object.fromEntries(session.attributes),
+    ...(keyId === undefined
+      ? { attributes: Object.fromEntries(session.attributes) }
+      : { key_id: keyId, encrypted: facts.toString("base64") }),
   };
 }

@@ -14,6 +14,7 @@ import {
 } from "../rpc/revocation/revocation-service.js";
 import type { SessionEnvironment } from "../rpc/session/session-environment.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
+import { encryptingStore } from "../rpc/wire/encrypting-store.js";
 import type { AuthorityOptions } from "./authority.js";
 import { grpcOptions } from "./grpc-options.js";
 import type { AuthorityParts } from "./parts.js";
@@ -53,7 +54,14 @@ function addContract(server: Server, parts: AuthorityParts): void {
   server.addService(
     readable(AdminServiceService),
     createAdminService(
-      { ...revocations, store, counters, waits, stats: () => readStatsNow(parts) },
+      {
+        ...revocations,
+        store,
+        counters,
+        waits,
+        keyring: () => parts.settings.current.keyring,
+        stats: () => readStatsNow(parts),
+      },
       calls,
     ),
   );
@@ -62,7 +70,10 @@ function addContract(server: Server, parts: AuthorityParts): void {
 function sessionEnvironment(parts: AuthorityParts): SessionEnvironment {
   const { settings, calls } = parts;
   return {
-    store: parts.store.sessions,
+    store: encryptingStore(parts.store.sessions, () => settings.current.keyring),
+    get keyring() {
+      return settings.current.keyring;
+    },
     clock: parts.clock,
     log: parts.log,
     get policies() {

@@ -302,6 +302,7 @@ function newRecord(
     indexedFrom: 0,
     absoluteDeadlineMs: nowMs + policy.absoluteTimeoutMs,
     facts: command.facts,
+    history: [],
     checked: dateFacts(command.checked, nowMs),
     lastSeenAtMs: nowMs - (command.imported?.unusedMs ?? 0),
     updatedAtMs: nowMs,

@@ -141,6 +141,10 @@ export class FakeTransport implements Transport {
     await Promise.resolve();
   }
 
+  async history(): Promise<never> {
+    return await Promise.reject(failed("not-implemented"));
+  }
+
   async recover(call: RecoverCall): Promise<RecoverReply> {
     this.recoveries.push(call);
     return await settle(this.recoverReply);
