@@ -57,7 +57,7 @@ services:
         --dir /data
         --appendonly yes
         --maxmemory-policy noeviction
-        --hash-max-listpack-value 1024
+        --hash-max-listpack-value 2048
     volumes:
       - redis-data:/data
     healthcheck:

@@ -15,7 +15,10 @@ export const ARROWS = {
     "session/rules": ["session"],
     "store/commands": ["session", "session/rules"],
     store: ["base", "session", "store/commands"],
-    "store/memory/partition": ["base", "session", "session/rules", "store", "store/commands"],
+    "store/memory/trail": ["store", "store/commands"],
+    "store/memory/partition": [
+      ...["base", "session", "session/rules", "store", "store/commands", "store/memory/trail"],
+    ],
     "store/memory": [
       ...["base", "session", "session/rules", "store", "store/commands", "store/memory/partition"],
     ],

@@ -10,6 +10,7 @@ import type {
   GetOptions,
   ListOptions,
   RecoverOptions,
+  RequestOptions,
   RevokeOptions,
   RevokeSubjectOptions,
   RevokeTenantOptions,

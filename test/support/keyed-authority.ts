@@ -16,6 +16,7 @@ export interface Keys {
 /** An authority whose keys can be changed while it runs. */
 export interface KeyedAuthority {
   readonly address: string;
+  readonly configurationPath: string;
   readonly api: SessionApi;
   readonly useKeys: (keys: Keys) => void;
   readonly close: () => Promise<void>;
@@ -43,6 +44,7 @@ export async function startKeyedAuthority(
   const api = new SessionApi(authority.address);
   return {
     address: authority.address,
+    configurationPath,
     api,
     useKeys: (next) => {
       configure(next);

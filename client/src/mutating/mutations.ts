@@ -17,6 +17,7 @@ import type {
   LifetimeOptions,
   ListOptions,
   RecoverOptions,
+  RequestOptions,
   RotateOptions,
   UpdateOptions,
 } from "./mutation-options.js";

@@ -34,7 +34,8 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
     });
 }
 
-function readOrRefuse(path: string): ConfigurationFile {
+/** Reads a configuration file as an authority does, or ends the command with what is wrong. */
+export function readOrRefuse(path: string): ConfigurationFile {
   function build(file: ConfigurationFile): ConfigurationFile {
     limitsOf(buildSettings(file, undefined));
     return file;

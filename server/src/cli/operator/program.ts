@@ -3,6 +3,7 @@ import { Command, CommanderError, Option } from "commander";
 import { SERVER_VERSION } from "../../base/version.js";
 import { DEFAULT_ADDRESS } from "../../configuration/environment/variables.js";
 import { addAdminCommands } from "./admin.js";
+import { addArchiveCommands } from "./archive.js";
 import { addAuditCommand } from "./audit.js";
 import { addConfigurationCommands } from "./configuration.js";
 import { connect, type ConnectionOptions } from "./connection.js";
@@ -107,5 +108,6 @@ export function createProgram(): Command {
     return { authorities: targets.map((target) => ({ ...options, target })), print: printer() };
   });
   addConfigurationCommands(program, printer);
+  addArchiveCommands(program);
   return program;
 }

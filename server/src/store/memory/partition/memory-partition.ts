@@ -6,10 +6,10 @@ import { findExpiry, nextDeadlineMs } from "../../../session/rules/liveness.js";
 import { findToken } from "../../../session/rules/token-slots.js";
 import type { AuditOrigin } from "../../commands/audit-origin.js";
 import type { SessionRecord } from "../../commands/session-record.js";
+import { MemoryArchive } from "../trail/memory-archive.js";
+import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "../trail/memory-audit.js";
 import { CutoffTable } from "./cutoff-table.js";
 import type { HeldIncident } from "./held-incident.js";
-import { MemoryArchive } from "./memory-archive.js";
-import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "./memory-audit.js";
 import { MemoryLog, type NewEvent } from "./memory-log.js";
 import {
   type MemoryRecord,

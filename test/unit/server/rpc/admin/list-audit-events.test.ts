@@ -1,7 +1,7 @@
 import { listAuditEvents } from "#server/rpc/admin/list-audit-events.js";
 import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
 import type { AuditPage, AuditQuery, AuditTrail } from "#server/store/audit-trail.js";
-import { MemoryAudit } from "#server/store/memory/partition/memory-audit.js";
+import { MemoryAudit } from "#server/store/memory/trail/memory-audit.js";
 import { ListAuditEventsRequest, type ListAuditEventsResponse } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 

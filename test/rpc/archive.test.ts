@@ -1,0 +1,38 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { expect, it, onTestFinished } from "vitest";
+
+import { eventually } from "../support/eventually.js";
+import { startKeyedAuthority } from "../support/keyed-authority.js";
+import { runOperator } from "../support/operator.js";
+
+it("keeps attributes encrypted in the archive, and opens them with their key alone (S-58)", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
+  const archivePath = join(folder, "ended.jsonl");
+  const authority = await startKeyedAuthority({ ids: ["one"], write: "one" }, { archivePath });
+  onTestFinished(async () => {
+    await authority.close();
+    rmSync(folder, { recursive: true });
+  });
+  await authority.api.create({ attributes: new Map([["diagnosis", "hay fever"]]) });
+  await authority.api.revokeSubject();
+  const line = await eventually(() => {
+    const text = existsSync(archivePath) ? readFileSync(archivePath, "utf8") : "";
+    return text.endsWith("\n") && text;
+  });
+  const decrypt = ["archive", "decrypt", authority.configurationPath];
+
+  const opened = await runOperator(decrypt, {}, line);
+  authority.useKeys({ ids: ["two"] });
+  const closed = await runOperator(decrypt, {}, line);
+
+  const { encrypted } = JSON.parse(line) as { readonly encrypted: string };
+  expect(line + Buffer.from(encrypted, "base64").toString()).not.toMatch(/diagnosis|hay fever/);
+  expect(JSON.parse(opened.stdout)).toMatchObject({
+    subject: "alice",
+    attributes: { diagnosis: "hay fever" },
+  });
+  expect(closed).toMatchObject({ code: 1, stdout: line });
+});
