@@ -23,6 +23,9 @@ const BYTES_OF_ONE = 4096;
 /** The weight of the heaviest valid call, a full batch. What claims more is refused by its rules. */
 const WEIGHT_MAX = 256;
 
+/** The weight of a history: each of up to 10 versions is a whole session to decrypt and decode. */
+const HISTORY_WEIGHT = 10;
+
 /** The weight of each item of a request, or of each entry of the page that it asks for. */
 interface PerItem<Field> {
   readonly of: Field;
@@ -84,10 +87,16 @@ export function weigh(path: string, request: unknown): number {
   }
   const weight =
     typeof row === "number" ? row : row.each * countOf(Reflect.get(request, row.of), row.otherwise);
-  // A validation for any tenant reads the session first.
-  const reads = Reflect.get(request, "anyTenant") === undefined ? 0 : 1;
-  const heavier = Math.ceil(Math.max(weight + reads, sizeOf(request) / BYTES_OF_ONE));
+  const heavier = Math.ceil(Math.max(weight + readsOf(request), sizeOf(request) / BYTES_OF_ONE));
   return Math.min(Math.max(1, heavier), WEIGHT_MAX);
+}
+
+/** Weighs what is read only where a request asks for it. */
+function readsOf(request: object): number {
+  const isRestoring = (Reflect.get(request, "restoreVersion") ?? 0n) !== 0n;
+  if (isRestoring || Reflect.get(request, "includeHistory") === true) return HISTORY_WEIGHT;
+  // A validation for any tenant reads the session first.
+  return Reflect.get(request, "anyTenant") === undefined ? 0 : 1;
 }
 
 /** Counts the items of a list, or the entries of a page of that size. */

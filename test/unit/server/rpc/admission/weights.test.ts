@@ -43,6 +43,10 @@ describe("the weight of a call (S-39)", () => {
     ["a page of 1", listSessions.path, page(1), 1],
     ["a page of no given size, which is 50", listSessions.path, page(0), 25],
     ["a page of 500", listSessions.path, page(500), 250],
+    ["a read", SessionServiceService.getSession.path, { includeHistory: false }, 1],
+    ["a history", SessionServiceService.getSession.path, { includeHistory: true }, 11],
+    ["a recovery", SessionServiceService.recoverSession.path, { restoreVersion: 0n }, 1],
+    ["one that restores", SessionServiceService.recoverSession.path, { restoreVersion: 1n }, 11],
     ["the trail", AdminServiceService.listAuditEvents.path, ListAuditEventsRequest.create(), 128],
     ["a method that is not known", "/other", {}, 1],
   ] as const)("of %s is as the table says", (...[, path, request, weight]) => {
