@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { ForeignRedis } from "#server/store/redis/foreign/foreign-redis.js";
 import { parseRedisUrl } from "#server/store/redis/link/connection.js";
+import { RotationTrigger } from "@coatcheck/proto";
 import { Cluster } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 
@@ -42,6 +43,11 @@ describe("coatcheck import", () => {
     const { sessionId } = await importOne(world.api, { tenantId: "acme", foreignId: gone }, item);
     for (const id of [both, late]) await world.old.hset(`session:${id}`, { user_id: "alice" });
     await world.old.set("session:of-another-type", "");
+    // A login and a recovery keep the origin, under an id that no import knows.
+    const guest = { tenantId: "acme", foreignId: randomUUID() };
+    await importOne(world.api, guest, { session: { subject: "", origin: "import" } });
+    const { token } = await exchange(world.api, guest);
+    await world.api.rotate({ token, trigger: RotationTrigger.LOGIN, bindSubject: "bob" });
 
     const counts = { found: 2, present: 1, missing: 1 };
     expect(await run(world, "--dry-run")).toMatchObject({ code: 0, report: counts });

@@ -81,8 +81,8 @@ export class Importer {
         if (size <= BATCH_BYTES_MAX) return [{ item, size }];
         this.#refuse(`more than ${BATCH_BYTES_MAX} bytes are mapped`);
       } catch (error) {
-        if (!(error instanceof UnreadableError)) throw error;
-        this.#refuse(error.message);
+        // Users write these values, and none may stop the import. Other messages may quote them.
+        this.#refuse(error instanceof UnreadableError ? error.message : "a value cannot be read");
       }
       return [];
     });

@@ -166,7 +166,10 @@ async function findImported(
   let pageToken = "";
   do {
     const page = await call(connection, search, { ...request, pageToken });
-    for (const { sessionId } of page.sessions) ids.add(sessionId);
+    for (const { sessionId, replacesSessionId } of page.sessions) {
+      // A login and a recovery keep the origin, under an id that no import names.
+      if (replacesSessionId === "") ids.add(sessionId);
+    }
     pageToken = page.nextPageToken;
   } while (pageToken !== "");
   return ids;

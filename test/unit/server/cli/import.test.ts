@@ -148,7 +148,7 @@ describe("an importer", () => {
     return {
       sizes,
       importer: new Importer(
-        { mapping: { format: "json", origin: "" }, rate: 320, send },
+        { mapping: { format: "json", origin: "", attribute: { cart: "cart" } }, rate: 320, send },
         undefined,
       ),
     };
@@ -170,6 +170,23 @@ describe("an importer", () => {
 
     expect(sizes).toEqual([64, 1, 1]);
     expect(importer.progress.counts).toEqual({ imported: 64, refused: 1 });
+  });
+
+  it.each([
+    ["is too deep for the stack", "[".repeat(50_000) + "]".repeat(50_000)],
+    ["poses as a Java object", '{"class":{"serialVersionUID":1,"name":{"toString":1}}}'],
+  ])("goes on after a value that %s", async (_name, cart) => {
+    const { importer } = importerWith([]);
+    const hostile = Buffer.from(`{"user_id":1,"cart":${cart}}`);
+    const both = [hostile, value].map((bytes) => ({
+      id: "",
+      value: bytes,
+      expiresAtMs: undefined,
+    }));
+
+    await importer.take({ ...page, records: both });
+
+    expect(importer.progress.counts).toEqual({ imported: 1, refused: 1 });
   });
 
   it("does not move past a page that failed", async () => {
