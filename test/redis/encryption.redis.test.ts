@@ -53,7 +53,7 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
     const records = (await keysOf(redis, namespace)).filter((key) => key.includes(":s:"));
     return (await Promise.all(records.map((key) => redis.hvals(key)))).join();
   }
-  return { ...authority, namespace, stored };
+  return { ...authority, namespace, redis, stored };
 }
 
 /** Makes the records of a seed, and returns a function that reads all their state. */
@@ -95,6 +95,21 @@ describe("an encrypted record", () => {
 
     expect(await stored()).not.toContain(CANARY);
     expect((await stored()).split(",")).toContain("e1");
+  });
+
+  it("leaves no digest by which a guess at its attributes could be checked", async () => {
+    const { api, redis, namespace } = await start({ ids: ["a"], write: "a" });
+
+    for (const requestId of ["one", "one", "another"]) {
+      const creation = { requestId, retrySecret: Buffer.alloc(32, 1) };
+      const { session } = await api.create({ ...creation, attributes: new Map([[CANARY, "1"]]) });
+      const sessionId = session?.sessionId ?? "";
+      await api.update({ sessionId, requestId, set: new Map([[CANARY, "2"]]) });
+    }
+
+    const requests = (await keysOf(redis, namespace)).filter((key) => key.includes("}:r:"));
+    const digests = (await redis.mget(requests)).map((lines) => lines?.split("\n")[1]);
+    expect([digests.length, new Set(digests).size]).toEqual([4, 4]);
   });
 });
 

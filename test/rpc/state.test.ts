@@ -5,6 +5,7 @@ import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { Store } from "#server/store/store.js";
 import { createSessionClient } from "@coatcheck/client";
 import {
+  ImportOutcome,
   type ReencryptSessionsResponse,
   RotationTrigger,
   TouchMode,
@@ -13,6 +14,7 @@ import {
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { startKeyedAuthority } from "../support/keyed-authority.js";
+import { exchange, importOne } from "../support/migration.js";
 import { failure, invoke } from "../support/session-api.js";
 
 const STATE = {
@@ -213,6 +215,28 @@ describe("encrypted attributes, S-58", () => {
     });
     expect(await client.revoke({ sessionId }, { subject: "alice" })).toMatchObject({ found: true });
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
+  });
+
+  it("need no key to be refused where the tenant is not known", async () => {
+    const { api, client, useKeys, token, sessionId } = await start();
+    const anyTenant = { tenantId: "", anyTenant: { tenantIds: [] } };
+    useKeys(OTHER_KEY);
+    expect((await failure(api.validate(token, anyTenant))).reason).toBe("KEY_UNAVAILABLE");
+
+    await client.revoke({ sessionId });
+
+    expect((await api.validate(token, anyTenant)).outcome).toBe(ValidationOutcome.REVOKED);
+  });
+
+  it("need no key to be met again by an import, or ended by it", async () => {
+    const { api, useKeys } = await start();
+    const old = { tenantId: "acme", foreignId: "an-id-of-the-old-store" };
+    await importOne(api, old, { session: { attributes } });
+    useKeys(OTHER_KEY);
+
+    expect((await importOne(api, old)).outcome).toBe(ImportOutcome.PRESENT);
+    await importOne(api, old, { session: { subject: "bob" } });
+    expect((await exchange(api, old)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
   it("leave a rotation to its repeat where a replica has no keys at all", async () => {

@@ -14,6 +14,12 @@ export interface RepeatableCall {
   readonly requestId: string;
   /** The values that decide the effect, each in one fixed form. */
   readonly effect: readonly (string | Buffer)[];
+  /**
+   * True where the effect has attributes that are stored encrypted. The request id, which is not
+   * stored, then salts its digest, or a reader of Redis could check guesses at them (S-58). Not
+   * always, because a replica from before has to come to the same digest.
+   */
+  readonly isSalted?: boolean;
 }
 
 /** Makes the store's idempotency record of a call; undefined if the caller asked for none. */
@@ -21,9 +27,10 @@ export function requestRecord(call: RepeatableCall): RequestRecord | undefined {
   if (call.requestId === "") {
     return undefined;
   }
+  const salt = call.isSalted === true ? [call.requestId] : [];
   return {
     key: keyDigest(call.method, ...call.scope, call.requestId),
-    argumentsDigest: hashParts(...call.effect).toString("hex"),
+    argumentsDigest: hashParts(...salt, ...call.effect).toString("hex"),
   };
 }
 

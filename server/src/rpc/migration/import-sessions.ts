@@ -123,13 +123,13 @@ async function create(one: Import): Promise<ImportResult> {
   const unusedMs = Math.max(0, policy.idleTimeoutMs - msUntil(one, one.idleExpiresAt));
   const result = await environment.store.create(
     {
-      ...buildCommand(session, policy, environment.clock).command,
+      ...buildCommand(session, policy, environment).command,
       tokenDigest: foreignDigest(one.id),
       recoveryDigest: undefined,
       request: undefined,
       imported: { ticket: place.ticket, keepMs, unusedMs },
       tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
-      audit: context.origin,
+      audit: { ...context.origin, origin: session.origin },
     },
     () => context.isAwaited(),
   );
@@ -144,8 +144,13 @@ async function create(one: Import): Promise<ImportResult> {
   return answer(ImportOutcome.IMPORTED, created.sessionId);
 }
 
+async function recordOf({ store }: SessionEnvironment, sessionId: string) {
+  if (sessionId === VOID) return undefined;
+  return await store.read(sessionId, undefined, { decrypt: false });
+}
+
 async function lookUp({ environment }: Import, sessionId = VOID): Promise<ImportResult> {
-  const record = sessionId === VOID ? undefined : await environment.store.read(sessionId);
+  const record = await recordOf(environment, sessionId);
   return answer(
     record?.state === "active" ? ImportOutcome.PRESENT : ImportOutcome.ENDED,
     sessionId,
@@ -168,7 +173,7 @@ async function publish(one: Import, result: ImportResult): Promise<ImportResult>
 
 async function end({ environment, context }: Import, sessionId = VOID): Promise<void> {
   // Revoking what has no record any more would be an event, at every import.
-  if (sessionId === VOID || (await environment.store.read(sessionId)) === undefined) return;
+  if ((await recordOf(environment, sessionId)) === undefined) return;
   const request = RevokeSessionRequest.create({
     target: { $case: "sessionId", value: sessionId },
     reason: RevocationReason.USER_LOGOUT,

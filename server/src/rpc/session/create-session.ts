@@ -2,7 +2,6 @@ import { randomBytes, randomInt } from "node:crypto";
 
 import { type CreateSessionResponse, CreateSessionRequest } from "@coatcheck/proto";
 
-import type { Clock } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
 import { hashParts, PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import type { SessionPolicy } from "../../session/policy.js";
@@ -66,7 +65,7 @@ export async function createSession(
   const { tenantId, subject } = request;
   const policy = termsOf(environment, named);
   await environment.rates.admitCreate({ caller: context.callerKey, tenantId, subject });
-  const command = buildCommand(named, policy, environment.clock);
+  const command = buildCommand(named, policy, environment);
   const result = refuseUnlessCreated(
     await environment.store.create(
       {
@@ -150,7 +149,7 @@ export function deviceOf(facts: Facts): CreateCommand["device"] {
 export function buildCommand(
   request: CreateSessionRequest,
   policy: SessionPolicy,
-  clock: Clock,
+  { clock, keyring }: SessionEnvironment,
 ): Issue & { readonly command: CreateCommand } {
   const sessionId = mintSessionId(partitionFor(request));
   const nonce = randomBytes(32);
@@ -175,6 +174,7 @@ export function buildCommand(
         scope: [request.tenantId],
         requestId: request.requestId,
         effect: [argumentsOf(request)],
+        isSalted: keyring.writeKey !== undefined && request.attributes.size > 0,
       }),
       eventId: randomBase62(22),
     },

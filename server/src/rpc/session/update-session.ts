@@ -52,6 +52,7 @@ async function change(
   context: CallContext,
 ): Promise<UpdateSessionResponse> {
   const eventId = randomBase62(22);
+  const isSalted = environment.keyring.writeKey !== undefined;
   const precondition = preconditionOf(context.caller, request);
   for (let attempt = 1; ; attempt += 1) {
     context.check();
@@ -63,7 +64,7 @@ async function change(
     const policy = environment.policies.get(policyNameOf(Session.decode(record.facts).policy));
     const result = refuseReusedId(
       await environment.store.update({
-        ...toCommand(request, record, eventId),
+        ...toCommand(request, record, { eventId, isSalted }),
         historyVersions: policy?.historyVersions,
         precondition,
         audit: context.origin,
@@ -88,7 +89,7 @@ export function versionConflict(version: number): RpcError {
 function toCommand(
   request: UpdateSessionRequest,
   record: SessionRecord,
-  eventId: string,
+  { eventId, isSalted }: { readonly eventId: string; readonly isSalted: boolean },
 ): UpdateCommand {
   return {
     sessionId: request.sessionId,
@@ -100,6 +101,7 @@ function toCommand(
       scope: [request.sessionId],
       requestId: request.requestId,
       effect: effectOf(request),
+      isSalted,
     }),
     eventId,
   };

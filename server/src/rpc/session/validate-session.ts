@@ -56,7 +56,9 @@ async function findTenant(
   { sessionId }: ValidateCommand,
   tenantIds: readonly string[] | undefined,
 ): Promise<string> {
-  const record = await environment.store.read(sessionId, tenantIds && { tenantIds });
+  const record = await environment.store.read(sessionId, tenantIds && { tenantIds }, {
+    decrypt: false,
+  });
   return record === undefined ? "" : sessionOf(record).tenantId;
 }
 

@@ -45,6 +45,7 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
     },
     read: async (sessionId, precondition, options) => {
       const record = await inner.read(sessionId, precondition, options);
+      if (options?.decrypt === false) return record;
       const history = record?.history?.map((entry) => opened(keyring(), { ...entry, sessionId }));
       return record && { ...opened(keyring(), record), ...(history && { history }) };
     },

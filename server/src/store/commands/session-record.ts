@@ -31,4 +31,6 @@ export type EarlierFacts = Pick<SessionRecord, "version" | "updatedAtMs" | "fact
 /** The parts of a record that are read only on demand. */
 export interface ReadOptions {
   readonly history?: boolean;
+  /** False: encrypted attributes stay so, and the read needs no key. @default true */
+  readonly decrypt?: boolean;
 }
