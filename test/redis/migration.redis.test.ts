@@ -9,7 +9,6 @@ storeUnderTest.create = (options) =>
   createRedisStore({
     ...options,
     dangerousRedis: true,
-    commandTimeoutMs: 10_000,
     url: inject("redisUrl"),
     namespace: freshNamespace(),
   });

@@ -9,6 +9,7 @@ import { createSessionClient } from "@coatcheck/client";
 import {
   ForeignSession,
   ImportOutcome,
+  ListAuditEventsRequest,
   RevocationReason,
   Timestamp,
   ValidationOutcome,
@@ -40,7 +41,7 @@ beforeEach(async () => {
       strict: { rotationGraceMs: 0 },
       single: { maxSessionsPerSubject: 1 },
     },
-    limits: { eventLoopDelayMaxMs: 0 },
+    limits: { eventLoopDelayMaxMs: 0, storeWaitMaxMs: 10_000, emptyRevocationsPerCallerMax: 1 },
   });
   api = new SessionApi(authority.address);
 });
@@ -130,7 +131,24 @@ describe("ExchangeSession", () => {
   });
 });
 
+describe("RevokeImportedSession", () => {
+  it("of an invented id takes nothing from the revocations of subjects, S-39", async () => {
+    await logOut(api, OLD);
+
+    expect((await api.revokeSubject()).revision).toBeDefined();
+  });
+});
+
 describe("ImportSessions", () => {
+  it("tells the audit trail the origin, as any creation does", async () => {
+    await importOne(api, OLD, { session: { origin: "old-shop" } });
+
+    const request = ListAuditEventsRequest.create({ tenantId: "acme" });
+    const { events } = await invoke(api.admin.listAuditEvents.bind(api.admin), request);
+
+    expect(events).toMatchObject([{ origin: "old-shop" }]);
+  });
+
   it.each(["alice", ""])(
     "creates one session of many attempts at once, for %j",
     async (subject) => {

@@ -42,14 +42,18 @@ export async function startImportWorld(): Promise<ImportWorld> {
   const from = `${server.url}/1`;
   const authority = await createAuthority({
     policies: { default: { rotationGraceMs: 0, maxSessionsPerSubject: 0 } },
-    limits: { eventLoopDelayMaxMs: 0, createsPerTenantMax: 0, createsPerCallerMax: 0 },
+    limits: {
+      eventLoopDelayMaxMs: 0,
+      storeWaitMaxMs: 10_000,
+      createsPerTenantMax: 0,
+      createsPerCallerMax: 0,
+    },
     createStore: (options) => {
       const store = createRedisStore({
         ...options,
         url: server.url,
         namespace: "cc:",
         dangerousRedis: true,
-        commandTimeoutMs: 10_000,
       });
       const create: typeof store.sessions.create = async (...call) => {
         const result = await store.sessions.create(...call);

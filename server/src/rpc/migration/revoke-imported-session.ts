@@ -30,7 +30,7 @@ export async function revokeImportedSession(
   const place = exchangeTicket(request);
   let sessionId = await store.keepTicket(place);
   if (sessionId === undefined) {
-    await rates.admitEmptyRevocation(context.callerKey);
+    await rates.admitUnknownSession(context.callerKey, 1);
     sessionId = await store.keepTicket({ ...place, sessionId: VOID, keepMs: LOGOUT_KEPT_MAX_MS });
   }
   if (sessionId === undefined || sessionId === VOID) {
