@@ -16,6 +16,12 @@ const RETRY_MS = 30_000;
 /** The least time between two lines of the log about missed entries, in ms. */
 const MISSED_LINE_MS = 10_000;
 
+/** The batches of one partition that are written to a file in a row: a busy one starves no other. */
+const TURN_BATCHES_MAX = 10;
+
+/** The state of a feed after its turn. A store that is away has its own lines in the log. */
+type TurnEnd = "empty" | "more" | "away";
+
 /** Lines to be written. */
 export interface LineBatch {
   readonly lines: readonly string[];
@@ -140,29 +146,35 @@ export class FileSink {
     try {
       // A missing folder shows before there is an entry.
       await this.#append([]);
-      let isAll = true;
-      for (const feed of this.#options.feeds) isAll = (await this.#writeFeed(feed)) && isAll;
-      if (isAll) this.#note(undefined);
+      const ends = new Set<TurnEnd>();
+      do {
+        ends.clear();
+        for (const feed of this.#options.feeds) ends.add(await this.#writeFeed(feed));
+        this.#tellMissed();
+      } while (ends.has("more"));
+      if (!ends.has("away")) this.#note(undefined);
     } catch {
       // Nothing is lost: the next round begins where this one ended.
+      this.#tellMissed();
     }
-    this.#tellMissed();
   }
 
-  /** Returns false where the store is away, which has its own lines in the log. */
-  async #writeFeed(feed: Feed): Promise<boolean> {
+  /** Gives a feed one turn. */
+  async #writeFeed(feed: Feed): Promise<TurnEnd> {
     const { partition, stream } = feed;
     const batches = feed.read({ exporter: this.#exporter, claimMs: CLAIM_MS });
-    for (;;) {
+    for (let taken = 0; ; taken += 1) {
       let next: IteratorResult<LineBatch, void>;
       try {
         next = await batches.next();
       } catch {
-        return false;
+        return "away";
       }
       if (next.done === true) {
-        return true;
+        return "empty";
       }
+      // Asking has told the store of the batch before. This one is handed out again.
+      if (taken === TURN_BATCHES_MAX) return "more";
       const { lines, missed } = next.value;
       // A gap is a line too, so that whoever reads the file alone knows of it.
       const gap = missed === 0 ? [] : [JSON.stringify({ missed, partition, stream })];

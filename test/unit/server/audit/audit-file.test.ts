@@ -144,6 +144,26 @@ describe("the file of the audit trail", () => {
     expect(written()).toEqual(["a", "c"]);
   });
 
+  it("turns to other partitions while one always has more", async () => {
+    await deny("a", "other");
+    const busy: string[] = [];
+    const file = open({
+      export: async (step) => {
+        if (step.partition === 0 && step.written !== undefined && busy.length < 12) {
+          const id = `busy-${busy.length}`;
+          busy.push(id);
+          await deny(id);
+        }
+        return await store.audit.export(step);
+      },
+    });
+
+    await file.stop();
+
+    expect(written()).toEqual(["a", ...busy.toSorted(), "other"]);
+    expect(readFileSync(path, "utf8")).toMatch(/"other".*"busy-11"/s);
+  });
+
   it("is shared by two replicas, which lose and repeat nothing", async () => {
     const ids = Array.from({ length: 16 }, (_, index) => String.fromCharCode(97 + index));
     await deny(...ids);
