@@ -61,13 +61,13 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/session_limit.lua
 -- @include lib/index.lua
 -- @include lib/statistics.lua
+-- @include lib/room.lua
 -- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/expiry.lua
 -- @include lib/settling.lua
 -- @include lib/revoke.lua
 -- @include lib/request.lua
--- @include lib/room.lua
 -- @include lib/survey.lua
 -- @include lib/recovery.lua
 

@@ -15,6 +15,7 @@
 -- @include lib/liveness.lua
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
+-- @include lib/room.lua
 -- @include lib/archive.lua
 
 local command = cjson.decode(ARGV[1])

@@ -22,6 +22,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/session.lua
 -- @include lib/token_slots.lua
 -- @include lib/statistics.lua
+-- @include lib/room.lua
 -- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/revoke.lua

@@ -33,13 +33,13 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/session.lua
 -- @include lib/index.lua
 -- @include lib/statistics.lua
+-- @include lib/room.lua
 -- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/revoke.lua
 -- @include lib/changed.lua
 -- @include lib/request.lua
 -- @include lib/recovery.lua
--- @include lib/room.lua
 
 -- The most ids that a batch asks for their device, and the most of its sessions that it ends.
 local DEVICE_LOOK_MAX = 100

@@ -38,12 +38,12 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/session.lua
 -- @include lib/index.lua
 -- @include lib/statistics.lua
+-- @include lib/room.lua
 -- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/settling.lua
 -- @include lib/scope.lua
 -- @include lib/request.lua
--- @include lib/room.lua
 
 local CLIENT_CUTOFFS_MAX = 1000
 

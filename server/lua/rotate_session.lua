@@ -41,12 +41,12 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/token_reuse.lua
 -- @include lib/rotation.lua
 -- @include lib/statistics.lua
+-- @include lib/room.lua
 -- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/revoke.lua
 -- @include lib/changed.lua
 -- @include lib/request.lua
--- @include lib/room.lua
 
 -- A rotation adds an event, an entry of the audit trail and the record of its request. Refused,
 -- it leaves the session as it is; what is reused is revoked all the same.

@@ -18,6 +18,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/session.lua
 -- @include lib/index.lua
 -- @include lib/statistics.lua
+-- @include lib/room.lua
 -- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/settling.lua

@@ -60,6 +60,21 @@ it("tells the archive of a session whose record went before its end was written"
   expect(await harness.store.exportArchive(STEP)).toEqual({ records: [], missed: 1 });
 });
 
+it("keeps one batch for the archive, and no more, in the memory that logins need", async () => {
+  const step = { ...STEP, limit: 1_000, waitingMax: 1_000 };
+  await harness.store.exportArchive(step);
+  for (let ended = 0; ended < 99; ended += 1) await world.revoke(await world.create());
+  const last = [await world.create(), await world.create()];
+
+  await harness.redis.config("SET", "maxmemory", "1");
+  for (const session of last) await world.revoke(session);
+  await harness.redis.config("SET", "maxmemory", "64mb");
+  await world.revoke(await world.create());
+
+  const batch = await harness.store.exportArchive(step);
+  expect([batch?.records.length, batch?.missed]).toEqual([101, 1]);
+});
+
 it("fails no login where the user in Redis may not count subjects", async () => {
   await harness.redis.call("ACL", "SETUSER", "default", "-pfadd");
 

@@ -10,6 +10,10 @@ local archive_key = prefix .. 'e'
 -- The time for which Redis leaves a record to a reaper that is away, where there is an archive.
 local ARCHIVE_GRACE_MS = 86400000
 
+-- The share of the memory up to which the queue grows: less than ROOM_FOR_SESSIONS, so that a disk
+-- that is full stops no login. One batch may always wait, so that a disk that works is still fed.
+local ROOM_FOR_ARCHIVE, ARCHIVE_WAITING_MIN = 0.8, 100
+
 -- The fields `max` and `until`, read once.
 local archive_terms
 
@@ -29,7 +33,9 @@ local function archive(s, e)
     return
   end
   local waiting = redis.call('ZCARD', archive_key .. ':q')
-  if not s or waiting >= tonumber(archive_terms[1]) then
+  local is_full = waiting >= tonumber(archive_terms[1])
+    or (waiting >= ARCHIVE_WAITING_MIN and not has_room(ROOM_FOR_ARCHIVE))
+  if not s or is_full then
     redis.call('HINCRBY', archive_key, 'missed', 1)
     return
   end
