@@ -16,6 +16,11 @@ export function addArchiveCommands(program: Command): void {
     .command("decrypt")
     .description("print the lines of standard input with their attributes in plain")
     .argument("<config>", "a configuration file that names the keys")
+    .addHelpText(
+      "after",
+      "\nEach line needs the key of its key_id, also one that replicas no longer have:\n" +
+        "  coatcheck archive decrypt keys.yaml < ended.jsonl",
+    )
     .action(decrypt);
 }
 

@@ -65,7 +65,7 @@ export function addImportCommand(program: Command, run: Runner): void {
     )
     .option("--unless <path>", "leave out the sessions that have this value")
     .option("--anonymous", "also sessions without a subject")
-    .option("--policy <policy>", "their policy")
+    .option("--policy <policy>", "their policy, if not default; where it is shorter, it holds")
     .option("--client <client-id>", "their client")
     .option("--origin <origin>", "their origin, one for each store", parseName, "import")
     .option("--rate <count>", "at most so many in a second", parseCount, DEFAULT_RATE)

@@ -287,9 +287,9 @@ async function askBack(sessions: string, count: bigint): Promise<void> {
   process.stderr.write(`This ends ${sessions}. Type ${count} to go on: `);
   for await (const answer of createInterface({ input: process.stdin })) {
     if (answer.trim() === String(count)) return;
-    break;
+    throw new CommandError(EXIT.failed, "That is not the number: no session was ended");
   }
-  throw new CommandError(EXIT.failed, "That is not the number: no session was ended");
+  throw new CommandError(EXIT.failed, "No answer: no session was ended. In a script, give --yes");
 }
 
 /** Writes over its last line, where somebody watches. */
