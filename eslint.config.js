@@ -232,8 +232,8 @@ export default defineConfig(
     },
   },
   {
-    // Vitest reads its configuration from the default export.
-    files: ["test/vitest.config.ts"],
+    // Vitest reads its configuration and a reporter from the default export.
+    files: ["test/vitest.config.ts", "test/mutants/red-and-green.ts"],
     rules: { "import-x/no-default-export": "off" },
   },
 );

@@ -24,7 +24,8 @@ it("coatcheck audit --since counts by the clock of the entries, and not by the o
   });
   const api = new SessionApi(authority.address);
   const redis = new Redis(url);
-  await api.create({ subject: "an hour ago" });
+  // It outlives the hour: an expiry would be an entry of now.
+  await api.create({ subject: "an hour ago", policy: "remember-me" });
   const keys = createKeySpace(namespace);
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
     await redis.hset(keys.head(partition), "now", Date.now() + HOUR_MS);

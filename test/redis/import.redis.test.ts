@@ -58,6 +58,33 @@ describe("coatcheck import", () => {
     expect((await world.api.list()).sessions).toHaveLength(2);
   });
 
+  it("tells in a dry run what the policy would shorten, and the attributes that nobody has", async () => {
+    const world = await start();
+    for (const seconds of [600, 86_400]) {
+      const key = `session:${randomUUID()}`;
+      await world.old
+        .multi()
+        .hset(key, { user_id: "alice", locale: "de" })
+        .expire(key, seconds)
+        .exec();
+    }
+
+    const { report } = await run(
+      world,
+      "--dry-run",
+      "--attribute",
+      "locale",
+      "--attribute",
+      "lcoale",
+    );
+
+    expect(report).toMatchObject({
+      missing: 2,
+      shortened: 1,
+      attributes_in_no_session: ["lcoale"],
+    });
+  });
+
   it("keeps and prints no old id, also of what it refuses, S-57", async () => {
     const world = await start();
     await world.own.config("SET", "rdbcompression", "no");

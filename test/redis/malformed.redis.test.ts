@@ -17,6 +17,7 @@ import {
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { ManualClock } from "../support/manual-clock.js";
 import { type RedisServer, startRedisServer } from "../support/redis-server.js";
 import { SessionApi } from "../support/session-api.js";
 
@@ -79,6 +80,8 @@ describe("10,000 random byte strings for a token", () => {
           dangerousRedis: true,
           ...options,
           url: redis.url,
+          // It stands still, so that the store does not look at Redis again after a minute.
+          clock: new ManualClock(),
           reapIntervalMs: 0,
           pubSub: false,
         }),
@@ -95,31 +98,27 @@ describe("10,000 random byte strings for a token", () => {
     await redis.stop();
   });
 
-  it.each(METHODS)(
-    "run no command in Redis and change nothing ($path)",
-    async (method) => {
-      const { token, session } = await api.create();
-      const before = await commandsRun(observer);
-      const head = await dataOf(observer);
-      let refused = 0;
+  it.each(METHODS)("run no command in Redis and change nothing ($path)", async (method) => {
+    const { token, session } = await api.create();
+    const before = await commandsRun(observer);
+    const head = await dataOf(observer);
+    let refused = 0;
 
-      for (let sent = 0; sent < TOKENS; sent += AT_ONCE) {
-        const answers = await Promise.all(
-          Array.from({ length: AT_ONCE }, async () => await send(method, randomToken(token))),
-        );
-        refused += answers.filter(method.isRefused).length;
-      }
+    for (let sent = 0; sent < TOKENS; sent += AT_ONCE) {
+      const answers = await Promise.all(
+        Array.from({ length: AT_ONCE }, async () => await send(method, randomToken(token))),
+      );
+      refused += answers.filter(method.isRefused).length;
+    }
 
-      expect(refused).toBe(TOKENS);
-      expect(await commandsRun(observer)).toEqual(before);
-      expect(await dataOf(observer)).toEqual(head);
-      const valid = await api.validate(token);
-      expect(valid.session?.sessionId).toBe(session?.sessionId);
-      // The yardstick works: a token that is one is a command.
-      expect(await commandsRun(observer)).not.toEqual(before);
-    },
-    60_000,
-  );
+    expect(refused).toBe(TOKENS);
+    expect(await commandsRun(observer)).toEqual(before);
+    expect(await dataOf(observer)).toEqual(head);
+    const valid = await api.validate(token);
+    expect(valid.session?.sessionId).toBe(session?.sessionId);
+    // The yardstick works: a token that is one is a command.
+    expect(await commandsRun(observer)).not.toEqual(before);
+  });
 
   async function send({ path, rest, tag }: Method, token: Buffer): Promise<Buffer> {
     const request = Buffer.concat([rest, Buffer.from([tag]), varint(token.length), token]);

@@ -20,8 +20,8 @@ const url = inject("redisUrl");
 const namespace = `rpc-${randomUUID().slice(0, 8)}:`;
 storeUnderTest.create = (options) =>
   createRedisStore({
-    ...{ dangerousRedis: true, commandTimeoutMs: 10_000 },
     ...{ ...options, url, namespace },
+    ...{ dangerousRedis: true, commandTimeoutMs: 10_000 },
   });
 
 await import("../rpc/create-session.test.js");

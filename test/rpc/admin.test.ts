@@ -170,7 +170,7 @@ describe("ListAuditEvents", () => {
   it.each([
     ["page_size", { pageSize: 501 }],
     ["page_token", { pageToken: "nonsense" }],
-    ["page_token", { pageToken: Buffer.from("1.1.32").toString("base64url") }],
+    ["page_token", { pageToken: Buffer.from("1.1.48").toString("base64url") }],
     ["session_id", { sessionId: "nonsense" }],
     ["since", { since: { seconds: -1n, nanos: 0 } }],
   ])("refuses a wrong %s (S-24, S-43)", async (field, request) => {

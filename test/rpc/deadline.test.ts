@@ -3,6 +3,7 @@
 import { createAuthority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { createAdminService } from "#server/rpc/admin/admin-service.js";
+import { createMigrationHandlers } from "#server/rpc/migration/migration-handlers.js";
 import { createRevocationService } from "#server/rpc/revocation/revocation-service.js";
 import { createSessionService } from "#server/rpc/session/session-service.js";
 import {
@@ -56,7 +57,10 @@ describe("a call whose deadline passed while it waited for its turn", () => {
       clock: { ...systemClock, wallMs: () => systemClock.wallMs() + 60_000 },
     });
     server = new Server();
-    server.addService(SessionServiceService, createSessionService(untouchable("sessions"), calls));
+    server.addService(SessionServiceService, {
+      ...createSessionService(untouchable("sessions"), calls),
+      ...createMigrationHandlers(untouchable("sessions"), calls),
+    });
     server.addService(
       RevocationServiceService,
       createRevocationService(untouchable("revocations"), calls),

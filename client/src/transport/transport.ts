@@ -212,7 +212,7 @@ export interface ForeignCall {
 }
 
 /** A reply with the session that an old id stands for; undefined where it stands for none. */
-export type ForeignReply<Reply> = (Reply & { readonly sessionId: string }) | undefined;
+type ForeignReply<Reply> = (Reply & { readonly sessionId: string }) | undefined;
 
 /** The reason for ending sessions, and how far that must reach before the call returns. */
 export interface RevocationWords {

@@ -88,7 +88,7 @@ local function state_code(e)
 end
 
 -- Packs a record into one string: the numbers, the end, the facts. One string costs less
--- than a table of fields.
+-- than a table of fields. It also waits so for the archive, where the next version has to read it.
 local function pack_record(s, e)
   return struct.pack('<Bdddddddddd', state_code(e), s.created, s.last, s.idle, s.absolute, s.updated, s.version,
     s.gen, s.seq, now, s.uses or 0) .. (e and pack_end(e) or '') .. s.facts

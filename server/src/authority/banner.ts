@@ -93,6 +93,7 @@ function nextStep(facts: BannerFacts, paint: Paint): string[] {
       startWith(facts, { COATCHECK_REDIS_URL: "redis://127.0.0.1:6379" }),
     ];
   }
+  const { auditPath, archivePath } = facts.config;
   const taken = new Set([listen.port, metricsListen?.port]);
   return [
     paint("dim", "# Another replica on this machine:"),
@@ -101,6 +102,8 @@ function nextStep(facts: BannerFacts, paint: Paint): string[] {
       ...(metricsListen === undefined
         ? {}
         : { COATCHECK_METRICS_LISTEN: nextTo(metricsListen, taken) }),
+      ...(auditPath === undefined ? {} : { COATCHECK_AUDIT_FILE: `${auditPath}-next` }),
+      ...(archivePath === undefined ? {} : { COATCHECK_ARCHIVE_FILE: `${archivePath}-next` }),
     }),
   ];
 }

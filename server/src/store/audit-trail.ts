@@ -119,7 +119,7 @@ export interface ExportStep {
 }
 
 /** The end of a batch, to be handed back once all of it is written out. */
-export interface ExportMark {
+interface ExportMark {
   /** The place of its newest entry; undefined where it has none. */
   readonly place: AuditPlace | undefined;
   /** The entries that were missed since the data began. */

@@ -10,9 +10,9 @@ import type { Precondition } from "#server/store/commands/precondition.js";
 import type { RequestRecord } from "#server/store/commands/request.js";
 import type { RevocationCause } from "#server/store/commands/revocation-cause.js";
 import type { RevocationScope } from "#server/store/commands/revoke-scope.js";
-import { DAY_MS } from "#server/store/statistics.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import type { ValidateCommand } from "#server/store/commands/validate-session.js";
+import { DAY_MS } from "#server/store/statistics.js";
 
 import type { StoreHarness } from "../harness.js";
 import { PARTITION, START_MS, SUBJECT, TENANT } from "../world.js";

@@ -9,6 +9,9 @@ const PROGRESS = z.object({
   keys: z.number(),
   counts: COUNTS,
   refusals: COUNTS,
+  shortened: z.number(),
+  /** The names of the attributes that some session had. */
+  attributes: z.array(z.string()),
 });
 
 /** The place of an import: the keys that it looked at, its sessions by outcome, the refused by reason. */

@@ -48,7 +48,14 @@ export class Importer {
 
   constructor(options: ImporterOptions, from: Progress | undefined) {
     this.#options = options;
-    this.progress = from ?? { cursors: {}, keys: 0, counts: {}, refusals: {} };
+    this.progress = from ?? {
+      cursors: {},
+      keys: 0,
+      counts: {},
+      refusals: {},
+      shortened: 0,
+      attributes: [],
+    };
   }
 
   /** Resolves once each session of the page has its answer. Rejects with `ImportStoppedError`, or as `send` does. */
@@ -76,6 +83,10 @@ export class Importer {
         if (typeof item === "string") {
           raise(this.progress.counts, item);
           return [];
+        }
+        const { attributes } = this.progress;
+        for (const name of item.session?.attributes.keys() ?? []) {
+          if (!attributes.includes(name)) attributes.push(name);
         }
         const size = ForeignSession.encode(item).finish().length;
         if (size <= BATCH_BYTES_MAX) return [{ item, size }];
@@ -105,7 +116,8 @@ export class Importer {
   }
 
   /** Counts a result; false where its item has to be sent again. */
-  #settle({ outcome, error }: ImportResult, mayWait: boolean): boolean {
+  #settle({ outcome, error, shortened }: ImportResult, mayWait: boolean): boolean {
+    if (shortened) this.progress.shortened += 1;
     if (error === undefined) raise(this.progress.counts, OUTCOMES.get(outcome) ?? "unknown");
     else if (error.code === REFUSED) this.#refuse(error.message);
     else if (mayWait && PASSING.has(error.code)) return false;

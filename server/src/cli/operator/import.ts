@@ -91,7 +91,7 @@ async function importSessions(operator: Operator, job: Job): Promise<void> {
   const method = connection.sessions.importSessions.bind(connection.sessions);
   const onlyHere = isComparing ? await findImported(operator, job) : new Set<string>();
   const liveHere = onlyHere.size;
-  const { counts, refusals } = await walk(job, async (items) => {
+  const { counts, refusals, shortened, attributes } = await walk(job, async (items) => {
     const { results } = await call(connection, method, { ...request, items });
     for (const { sessionId } of results) onlyHere.delete(sessionId);
     return results;
@@ -101,9 +101,15 @@ async function importSessions(operator: Operator, job: Job): Promise<void> {
   print.one({
     found,
     ...counts,
+    shortened,
+    attributes_in_no_session: Object.keys(job.attribute ?? {}).filter(
+      (name) => !attributes.includes(name),
+    ),
     refusals: Object.entries(refusals).map(([reason, count]) => `${count}: ${reason}`),
     ...(isComparing ? { live_here: liveHere, only_here: [...onlyHere] } : {}),
   });
+  if (shortened > 0)
+    print.note(`${shortened} end sooner here than there if not used: see --policy.`);
   const { refused = 0, missing = 0, anonymous = 0 } = counts;
   if (found === anonymous) {
     throw new CommandError(

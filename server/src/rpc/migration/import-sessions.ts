@@ -104,8 +104,14 @@ async function preview(one: Import): Promise<ImportResult> {
   if (published !== undefined) {
     return published === known ? await lookUp(one, known) : answer(ImportOutcome.ENDED);
   }
-  admitTerms(one);
-  return answer(ImportOutcome.MISSING);
+  return { ...answer(ImportOutcome.MISSING), shortened: isShortened(one, admitTerms(one)) };
+}
+
+function isShortened(one: Import, { idleTimeoutMs, absoluteTimeoutMs }: SessionPolicy): boolean {
+  const hereMs = Math.min(idleTimeoutMs === 0 ? Infinity : idleTimeoutMs, absoluteTimeoutMs);
+  return (
+    hereMs < Math.min(msUntil(one, one.idleExpiresAt), msUntil(one, one.session.lifetime?.notAfter))
+  );
 }
 
 /** Finds the terms of the session, or refuses it. It evicts nothing: what is here is in use, and newer. */
@@ -141,7 +147,10 @@ async function create(one: Import): Promise<ImportResult> {
   }
   const created = refuseUnlessCreated(result);
   countCreation(environment, created);
-  return answer(ImportOutcome.IMPORTED, created.sessionId);
+  return {
+    ...answer(ImportOutcome.IMPORTED, created.sessionId),
+    shortened: isShortened(one, policy),
+  };
 }
 
 async function recordOf({ store }: SessionEnvironment, sessionId: string) {
@@ -189,5 +198,5 @@ function msUntil({ environment }: ImportCall, at: Timestamp | undefined): number
 }
 
 function answer(outcome: ImportOutcome, sessionId = VOID): ImportResult {
-  return { outcome, sessionId, error: undefined };
+  return { outcome, sessionId, error: undefined, shortened: false };
 }

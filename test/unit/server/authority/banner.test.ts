@@ -36,6 +36,15 @@ describe("the banner", () => {
     );
   });
 
+  it("gives another replica a file of its own", () => {
+    const banner = bannerFor({
+      COATCHECK_REDIS_URL: "redis://redis",
+      COATCHECK_ARCHIVE_FILE: "ended",
+    });
+
+    expect(banner).toContain("COATCHECK_ARCHIVE_FILE=ended-next ");
+  });
+
   it("starts what comes next with the protection of this one, and on other ports", () => {
     const protection = {
       COATCHECK_LISTEN: "[::]:7443",

@@ -971,7 +971,14 @@ export interface ImportResult {
   /** Its id here, if IMPORTED or PRESENT. One that has ENDED may have one. */
   sessionId: string;
   /** The failure of this item. Sending it again is always safe. */
-  error: Status | undefined;
+  error:
+    | Status
+    | undefined;
+  /**
+   * True, if IMPORTED or MISSING, where its policy ends it sooner than the old store
+   * would, should it not be used.
+   */
+  shortened: boolean;
 }
 
 /** The answers to an import. */
@@ -5583,7 +5590,7 @@ export const ImportSessionsRequest: MessageFns<ImportSessionsRequest> = {
 };
 
 function createBaseImportResult(): ImportResult {
-  return { outcome: 0, sessionId: "", error: undefined };
+  return { outcome: 0, sessionId: "", error: undefined, shortened: false };
 }
 
 export const ImportResult: MessageFns<ImportResult> = {
@@ -5596,6 +5603,9 @@ export const ImportResult: MessageFns<ImportResult> = {
     }
     if (message.error !== undefined) {
       Status.encode(message.error, writer.uint32(26).fork()).join();
+    }
+    if (message.shortened !== false) {
+      writer.uint32(32).bool(message.shortened);
     }
     return writer;
   },
@@ -5637,6 +5647,14 @@ export const ImportResult: MessageFns<ImportResult> = {
             message.error = Status.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.shortened = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5659,6 +5677,7 @@ export const ImportResult: MessageFns<ImportResult> = {
     message.error = (object.error !== undefined && object.error !== null)
       ? Status.fromPartial(object.error)
       : undefined;
+    message.shortened = object.shortened ?? false;
     return message;
   },
 };

@@ -30,7 +30,7 @@ export interface ForeignRecord {
  * The place of a walk: a cursor for each node that it has begun, "0" where it is done. A node is
  * named by its run, because a cursor means nothing after a restart or to a replica.
  */
-export type Cursors = Readonly<Record<string, string>>;
+type Cursors = Readonly<Record<string, string>>;
 
 /** A step of a walk. */
 export interface ForeignPage {
