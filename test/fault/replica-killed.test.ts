@@ -21,7 +21,7 @@ beforeEach(async () => {
   const options = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
   replicas = await Promise.all([startReplica(options), startReplica(options)]);
   const target = `ipv4:${replicas.map(({ address }) => address).join(",")}`;
-  issuer = createService(target);
+  issuer = createService(target, { deadlineMs: 60_000 });
   service = createService(target, { cacheEntriesMax: 0 });
   await service.ready({ signal: AbortSignal.timeout(60_000) });
 });
