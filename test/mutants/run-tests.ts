@@ -39,6 +39,7 @@ interface VitestReport {
       readonly status: string;
       readonly title: string;
       readonly duration?: number;
+      readonly failureMessages: readonly string[];
     }[];
   }[];
 }
@@ -68,7 +69,9 @@ export async function runTests(run: Run): Promise<Outcome> {
     ({ assertionResults, message }) => assertionResults.length === 0 && message !== "",
   );
   const late = results.filter(
-    ({ status, duration = 0 }) => status === "failed" && duration >= IMPATIENT_MS,
+    ({ duration = 0, failureMessages }) =>
+      duration >= IMPATIENT_MS &&
+      failureMessages.some((text) => !text.startsWith("AssertionError")),
   );
   return {
     isOnlyLate: late.length > 0 && late.length === titles.length,
