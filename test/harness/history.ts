@@ -67,6 +67,8 @@ export interface Returned {
   readonly ticket?: Ticket;
   /** True of a revocation if something had ended the session before. */
   readonly wasEnded?: boolean;
+  /** True if the authority had no record of the session, and only had caches ask anew. */
+  readonly wasUnknown?: boolean;
   readonly achieved?: Propagation;
   /** Absent, or null in the file: nothing bounds it. */
   readonly effectiveWithinMs?: number | null;
@@ -131,9 +133,11 @@ interface Unfollowed {
   readonly answer: string;
 }
 
-/** A revocation that a listener read. */
+/** An event that a listener read. */
 interface Read {
   readonly kind: "read";
+  /** True for CHANGED. */
+  readonly isChange?: boolean;
   readonly atMs: number;
   readonly revision: Revision;
   /** The one session that ended; absent where there may be more. */

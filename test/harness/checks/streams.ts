@@ -20,6 +20,8 @@ interface Revocation {
   readonly atMs: number;
   readonly revision: Revision;
   readonly sessionId: string | undefined;
+  /** True if its event is a change: there was no record to end. */
+  readonly wasUnknown: boolean;
 }
 
 /**
@@ -29,13 +31,15 @@ interface Revocation {
  */
 export function checkNothingMissed(evidence: Evidence): Finding {
   const { history } = evidence;
-  const events = history.filter((record) => record.kind === "read");
+  const read = history.filter((record) => record.kind === "read");
+  const events = read.filter(({ isChange }) => isChange !== true);
+  const anyPlaces = new Set(read.map(({ revision }) => placeOf(revision)));
   const places = new Set(events.map(({ revision }) => placeOf(revision)));
   const sessions = new Set(events.map(({ sessionId }) => sessionId));
   const resets = history.filter((record) => record.kind === "reset");
-  return find("I6", answeredRevocations(evidence), ({ atMs, revision, sessionId }) => {
+  return find("I6", answeredRevocations(evidence), ({ atMs, revision, sessionId, wasUnknown }) => {
     const isTold =
-      places.has(placeOf(revision)) ||
+      (wasUnknown ? anyPlaces : places).has(placeOf(revision)) ||
       // After a failover it may have been said again, at another place.
       (sessionId !== undefined && sessions.has(sessionId)) ||
       resets.some((reset) => isWithin(revision, reset));
@@ -55,12 +59,12 @@ function answeredRevocations({ history, episodes, mayBeLost }: Evidence): Revoca
       if (record.deviceId === undefined) revoking.set(record.call, record);
     }
     if (record.kind !== "returned" || record.outcome !== "done") return [];
-    const { atMs, revision, wasEnded } = record;
+    const { atMs, revision, wasEnded, wasUnknown = false } = record;
     const sent = revoking.get(record.call);
     // An end from before was told then, perhaps as a subject's.
     if (sent === undefined || revision === undefined || wasEnded === true) return [];
     if (atMs >= untilMs || mayBeLost(atMs)) return [];
-    return [{ atMs, revision, sessionId: sent.ticket?.sessionId }];
+    return [{ atMs, revision, sessionId: sent.ticket?.sessionId, wasUnknown }];
   });
 }
 

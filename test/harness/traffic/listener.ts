@@ -46,9 +46,16 @@ function read(message: WatchRevocationsResponse): void {
   if (body?.$case === "reset") noteReset(body.value.at, before);
   if (body?.$case !== "batch") return;
   for (const { kind, revision, target } of body.value.events) {
-    if (kind !== RevocationEventKind.REVOKED || revision === undefined) continue;
+    if (revision === undefined) continue;
+    const isChange = kind !== RevocationEventKind.REVOKED;
     const of = target?.$case === "session" ? { sessionId: target.value.sessionId } : {};
-    history.write({ kind: "read", atMs: machineNowMs(), revision: toPlace(revision), ...of });
+    history.write({
+      kind: "read",
+      atMs: machineNowMs(),
+      revision: toPlace(revision),
+      isChange,
+      ...of,
+    });
   }
 }
 

@@ -106,5 +106,5 @@ function outcomeOf(result: Revocation | SubjectRevocation): Outcome {
   if (!("found" in result)) return { outcome: "done", ...of };
   // Without a record there is a revision all the same, and the same promise.
   const outcome = result.found || revision !== undefined ? "done" : "declined";
-  return { outcome, wasEnded: result.alreadyRevoked, ...of };
+  return { outcome, wasEnded: result.alreadyRevoked, wasUnknown: !result.found, ...of };
 }
