@@ -306,7 +306,8 @@ end
 if claim_key then
   redis.call('SET', claim_key, s.id, 'PX', REQUEST_TTL_MS)
 end
-result[#result + 1] = pack_record(s, nil)
+-- A recovered one is as old as the one before it, so a cutoff may cover it.
+result[#result + 1] = pack_record(s, recovered and judge(load_sessions({ s.id })[1]))
 result[#result + 1] = text(progress.evicted - #progress.ended)
 result[#result + 1] = 'new'
 return { 'CREATED', unpack(result) }

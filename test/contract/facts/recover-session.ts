@@ -74,6 +74,17 @@ export function describeRecover(fact: Fact): void {
 
   describe("a recovery", () => {
     fact(
+      "for another client is shown as ended where a cutoff of that client covers it",
+      async (world) => {
+        const former = await create(world);
+        await world.revokeTenant({ clientId: "app" });
+        await world.at(IDLE_MS);
+
+        expect((await recover(world, former, { clientId: "app" })).record.state).toBe("revoked");
+      },
+    );
+
+    fact(
       "makes a new session, and ends the old one with an event in the same step",
       async (world) => {
         const former = await create(world);
