@@ -22,6 +22,9 @@ const LEFT_OUT: Readonly<Record<string, string>> = {
   "client-metrics.test.ts": "compares the SDK's metrics with its own documents",
 };
 
+/** One test takes the number of a stream of the audit trail for none, and today it is that of expiries. */
+const STILL_TRUE = "^(?!.*ListAuditEvents refuses a wrong page_token)";
+
 for (const [workspace, title] of PAIRS) {
   const folder = unpack(PREVIOUS);
   if (folder === undefined) throw new Error(`Cannot run without the commit ${PREVIOUS}: fetch it`);
@@ -33,6 +36,7 @@ for (const [workspace, title] of PAIRS) {
     [
       ...["--conditions=@coatcheck/source", "node_modules/vitest/vitest.mjs", "run"],
       ...["--config=test/vitest.config.ts", "--project=rpc", "--reporter=dot"],
+      `--testNamePattern=${STILL_TRUE}`,
       ...Object.keys(LEFT_OUT).map((name) => `--exclude=rpc/${name}`),
       ...(given.length > 0 ? given : filesWithSdk(folder)),
     ],
