@@ -41,7 +41,7 @@ function lastTime(): string {
   try {
     return `took ${inMinutes(Number(readFileSync(NOTE, "utf8")))} here the last time`;
   } catch {
-    return "take 7 minutes on two idle cores, and 16 on busy ones";
+    return "take 24 minutes on two busy cores";
   }
 }
 
