@@ -85,7 +85,9 @@ function measurements(sessions: readonly Made[]): readonly Measured[] {
       name: "validate, a batch",
       items,
       call: async (store: Store) =>
-        await store.sessions.validateBatch(partition, commands.slice(0, items)),
+        await Promise.all(
+          commands.slice(0, items).map((command) => store.sessions.validate(command)),
+        ),
     })),
     ...[16, 1_000].map((items) => ({
       name: "touch",

@@ -50,7 +50,6 @@ const SHELVES: readonly Shelf[] = [
       "reassert_events.lua": "no operation: it says again what a failover lost",
       "recall_events.lua": "no operation: it reads what may have to be said again",
       "check_rights.lua": "no operation: it says what the user in Redis is denied, for the log",
-      "validate_batch.lua": "validate_session for many tokens: one round trip is what it is for",
       "validate_readonly.lua": "validate_session without a write, where Redis refuses every write",
       "README.md": "the keys and rules of all scripts",
     },

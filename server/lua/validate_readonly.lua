@@ -1,14 +1,13 @@
 #!lua flags=no-writes,allow-oom
--- validate_readonly: answers one token where Redis refuses every write.
+-- validate_readonly: answers tokens where Redis refuses every write.
 --
--- KEYS[1]  head
--- KEYS[2]  session
--- ARGV[1]  digest of the token
--- ARGV[2]  digest of the tenant
--- ARGV[3]  JSON of audience, binding, requirements and token family, or empty
--- ARGV[4]  the revision that the reply must have reached, or empty
+-- KEYS[1]   head
+-- KEYS[2…]  sessions, one for each question
+-- ARGV[1]   the questions, 87 characters each: the digests of token (64) and tenant (22), then 1
+--           where a VALID outcome counts as a use, else 0
+-- ARGV[2]   JSON of the options of the questions that have any, by number from 1, or empty
 --
--- Returns one string, as lib/answer.lua says.
+-- Returns a list of strings, as lib/answer.lua says.
 --
 -- A variant of validate_session, used only after MISCONF (the disk is full): sessions
 -- go on, uses are not recorded. A script without writes also runs on a replica, where the
@@ -30,10 +29,4 @@ may_write = false
 if not string.find(redis.call('INFO', 'replication'), 'role:master', 1, true) then
   error({ err = 'NOTPRIMARY this Redis may not be the primary any more' })
 end
-local s = load_session(KEYS[2])
-require_head(s and cutoff_fields(s) or {})
-if is_behind(ARGV[4]) then
-  return header(BEHIND, 0)
-end
-local options = ARGV[3] ~= '' and cjson.decode(ARGV[3]) or nil
-return answer(s, ARGV[1], ARGV[2], false, options)
+return answer_rest({}, ARGV[2] ~= '' and cjson.decode(ARGV[2]))

@@ -193,6 +193,11 @@ export class World {
     };
   }
 
+  /** Asks in one turn, so that the questions share a step of the store. */
+  async validateTogether(commands: readonly ValidateCommand[]): Promise<ValidateReply[]> {
+    return await Promise.all(commands.map((command) => this.store.sessions.validate(command)));
+  }
+
   async validate(ticket: Ticket, overrides: Partial<ValidateCommand> = {}): Promise<ValidateReply> {
     return await this.store.sessions.validate(this.validateCommand(ticket, overrides));
   }

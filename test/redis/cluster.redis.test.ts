@@ -90,7 +90,7 @@ describe("a cluster of three", () => {
       expect(repeat).toMatchObject({ repeated: true, sessionId: created.sessionId });
       expect(await world.outcome(created, { touch: true })).toBe("valid");
       expect(
-        await store.sessions.validateBatch(partition, [
+        await world.validateTogether([
           world.validateCommand(created),
           world.validateCommand({
             sessionId: mintSessionId(partition),

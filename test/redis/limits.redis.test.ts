@@ -130,7 +130,7 @@ describe("a Redis that cannot write to its disk", () => {
     await failSaving(server);
 
     const reply = await world.use(session);
-    const batch = await world.store.sessions.validateBatch(PARTITION, [
+    const batch = await world.validateTogether([
       world.validateCommand(session, { touch: true }),
       world.validateCommand(revoked),
     ]);

@@ -355,7 +355,7 @@ describe("what is asked about many sessions", () => {
     const counts: number[] = [];
     for (const ask of [
       async () => {
-        const replies = await store.validateBatch(PARTITION, commands);
+        const replies = await world.validateTogether(commands);
         expect(replies.map(({ outcome }) => outcome)).toEqual(expected);
       },
       async () => {

@@ -97,14 +97,14 @@ describe("an error of the store", () => {
     expect(logged).toContain(told.metadata["log_id"]);
   });
 
-  it("fails only its partition's items of a batch", async () => {
+  it("fails only the items of a batch that it could not answer", async () => {
     const tokens: string[] = [];
     for (const subject of ["a", "b", "c", "d", "e", "f"]) {
       tokens.push((await api.create({ subject })).token);
     }
     let first = true;
     intercept.before = (method) => {
-      if (method !== "validateBatch" || !first) return;
+      if (method !== "validate" || !first) return;
       first = false;
       throw new StoreUnavailableError(CANARY, "no");
     };

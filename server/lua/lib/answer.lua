@@ -1,4 +1,4 @@
--- Answers one token, for validate_session, validate_batch and validate_readonly.
+-- Answers tokens, for validate_session and validate_readonly.
 --
 -- A reply is one string: outcome, flags (1 authenticated_at, 2 grace, 4 end; 8, 16
 -- and 32 are warnings for ip, agent and device; 64 the two numbers of the token family;
@@ -21,11 +21,8 @@ local function refuse(outcome, e)
   return header(outcome_code(outcome), 0)
 end
 
--- True if the log has not reached `revision`, which may be empty.
+-- True if the log has not reached `revision`.
 local function is_behind(revision)
-  if revision == '' then
-    return false
-  end
   local gen, seq = parse_revision(revision)
   return is_before(head.gen, head.seq, gen, seq)
 end
@@ -42,9 +39,12 @@ end
 
 -- Packs the reply to a token; a VALID one counts as a use where `touch` is true. The
 -- order of the checks is the contract's. `options` is nil or a table of `audience`,
--- `binding`, `requirements`, and `family`, which is asked about instead of the digest, each
--- optional.
+-- `binding`, `requirements`, `revision`, which the log must have reached, and `family`, which is
+-- asked about instead of the digest, each optional.
 local function answer(s, digest, tenant, touch, options)
+  if options and options.revision and is_behind(options.revision) then
+    return header(BEHIND, 0)
+  end
   if not s or s.tenant ~= tenant then
     return refuse('not-found')
   end
@@ -91,4 +91,25 @@ local function answer(s, digest, tenant, touch, options)
   return header(0, flags) .. (s.auth and struct.pack('<d', s.auth) or '')
     .. (kind == 'previous' and struct.pack('<d', left) or '')
     .. (family and struct.pack('<dd', parse_revision(family)) or '') .. pack_record(s, nil)
+end
+
+-- Answers the questions behind those that `replies` has, and returns all replies.
+local function answer_rest(replies, options)
+  for position = #replies + 1, #KEYS - 1 do
+    local s = load_session(KEYS[position + 1])
+    local fields = s and cutoff_fields(s) or {}
+    if not now then
+      require_head(fields)
+    elseif s then
+      for index, value in ipairs(redis.call('HMGET', head_key, unpack(fields))) do
+        cutoffs[fields[index]] = value
+      end
+    end
+    local digest, tenant, touch = struct.unpack('c64c22c1', ARGV[1], 87 * position - 86)
+    replies[position] = answer(s, digest, tenant, may_write and touch == '1', options and options[tostring(position)])
+  end
+  if touched then
+    redis.call('HSET', head_key, 'now', text(now))
+  end
+  return replies
 end

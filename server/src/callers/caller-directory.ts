@@ -1,4 +1,4 @@
-import { createHash, timingSafeEqual } from "node:crypto";
+import { hash as hashOf, timingSafeEqual } from "node:crypto";
 
 import type { Caller, Role } from "./caller.js";
 import type { PeerNames } from "./peer-names.js";
@@ -19,7 +19,7 @@ export interface CallerRecord {
 
 // 32 random bytes are 43 characters of base64 or base62, or 64 of hex. What is shorter was not
 // made of 32 random bytes, and a plain SHA-256 of it could be searched.
-const SERVICE_KEY = /^[0-9A-Za-z_+/=-]{43,128}$/;
+const SERVICE_KEY = /^[\w+/=-]{43,128}$/;
 
 /**
  * Finds callers by their certificate or their service key. It never changes: a new
@@ -67,7 +67,8 @@ export class CallerDirectory {
     if (!SERVICE_KEY.test(key)) {
       return undefined;
     }
-    const presented = createHash("sha256").update(key, "utf8").digest();
+    // By way of text: a digest as bytes gets memory of its own, which costs more than hashing.
+    const presented = Buffer.from(hashOf("sha256", key, "hex"), "hex");
     let found: Caller | undefined;
     for (const { hash, caller } of this.#keys) {
       if (timingSafeEqual(hash, presented)) found = caller;

@@ -28,7 +28,8 @@ const RECOVERY_PREFIX = "ccr1_";
 const SESSION_ID_CHARS = 24;
 const SECRET_CHARS = 43;
 const CHECKSUM_CHARS = 6;
-const BODY = /^[0-9a-f]{2}[0-9A-Za-z]{71}$/;
+// `\w` is one look into a table, while ranges are branches that random characters mispredict.
+const BODY = /^[0-9a-f]{2}\w{71}$/;
 const SESSION_ID = /^[0-9a-f]{2}[0-9A-Za-z]{22}$/;
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
@@ -64,7 +65,7 @@ function parse(prefix: string, text: string): ParsedToken | undefined {
   if (text.length !== checksumAt + CHECKSUM_CHARS || !text.startsWith(prefix)) {
     return undefined;
   }
-  if (!BODY.test(text.slice(prefix.length))) {
+  if (!BODY.test(text.slice(prefix.length)) || text.includes("_", prefix.length)) {
     return undefined;
   }
   const sessionId = text.slice(prefix.length, prefix.length + SESSION_ID_CHARS);

@@ -38,19 +38,15 @@ export interface SessionStore {
    * sessions have to go, steps before it end them; none follows once `isAwaited` is false.
    */
   create(command: CreateCommand, isAwaited?: () => boolean): Promise<CreateResult>;
-  /** Answers one token and, for a VALID one in touch mode, records the use. */
+  /**
+   * Answers one token and, for a VALID one in touch mode, records the use. Calls in one turn of the
+   * event loop may share a step; each is answered as if it were alone.
+   */
   validate(command: ValidateCommand): Promise<ValidateReply>;
   /**
-   * Answers many tokens of one partition, each as if it were alone, in order. It takes as many
-   * steps as it has to, and so do `touch` and `list`: others wait for none of them.
-   */
-  validateBatch(
-    partition: number,
-    commands: readonly ValidateCommand[],
-  ): Promise<readonly ValidateReply[]>;
-  /**
    * Records uses of sessions of one partition; outcomes in order. Where tenants are
-   * given, here or in a use, a session of another one is not found.
+   * given, here or in a use, a session of another one is not found. It takes as many
+   * steps as it has to, and so does `list`: others wait for neither.
    */
   touch(
     partition: number,

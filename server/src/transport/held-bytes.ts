@@ -1,3 +1,5 @@
+import { Node, Yallist } from "yallist";
+
 import type { Clock, Timer } from "../base/clock.js";
 
 /*
@@ -44,6 +46,8 @@ export interface Holding {
   /** False once it was released or dropped. */
   isHeld: boolean;
   readonly scopes: readonly Scope[];
+  /** Its place in the list of each scope. */
+  places: readonly Node<Holding>[];
   readonly heldFor: HeldFor;
   /** Gives the memory back, whatever becomes of the call. */
   readonly drop: () => void;
@@ -54,8 +58,11 @@ interface Scope {
   readonly limit: HeldBytesLimit;
   readonly bytesMax: number;
   bytes: number;
-  /** Those that wait for their peers, in the order of `sinceMs`: the first has waited longest. */
-  readonly holdings: Set<Holding>;
+  /**
+   * Those that wait for their peers, in the order of `sinceMs`: the first has waited longest. No
+   * Set: the tables that one outgrows keep whole calls alive until a full collection of garbage.
+   */
+  readonly holdings: Yallist<Holding>;
 }
 
 /** Counts the bytes of requests and replies on their way, and drops what is too much or too old. */
@@ -89,8 +96,8 @@ export class HeldBytes {
   hold(heldFor: HeldFor, bytes: number, drop: () => void): Holding {
     const scopes = this.#scopesOf(heldFor);
     const sinceMs = this.#clock.monotonicMs();
-    const holding: Holding = { bytes: 0, sinceMs, isHeld: true, scopes, heldFor, drop };
-    for (const scope of scopes) scope.holdings.add(holding);
+    const holding: Holding = { bytes: 0, sinceMs, isHeld: true, scopes, heldFor, drop, places: [] };
+    beginWait(holding);
     this.grow(holding, bytes);
     this.#arm();
     return holding;
@@ -108,31 +115,26 @@ export class HeldBytes {
   keep(holding: Holding, less: number): void {
     if (!holding.isHeld) return;
     holding.bytes -= less;
-    for (const scope of holding.scopes) {
-      scope.bytes -= less;
-      scope.holdings.delete(holding);
-    }
+    for (const scope of holding.scopes) scope.bytes -= less;
+    endWait(holding);
   }
 
   /** Notes that a reader has taken bytes of a reply: its wait begins anew. */
   taken(holding: Holding, bytes: number): void {
+    if (!holding.isHeld) return;
     holding.bytes -= bytes;
     holding.sinceMs = this.#clock.monotonicMs();
-    for (const scope of holding.scopes) {
-      if (!scope.holdings.delete(holding)) continue;
-      scope.bytes -= bytes;
-      scope.holdings.add(holding);
-    }
+    for (const scope of holding.scopes) scope.bytes -= bytes;
+    endWait(holding);
+    beginWait(holding);
   }
 
   /** Ends holding. A second time does nothing. */
   release(holding: Holding, { connection, caller }: HeldFor): void {
     if (!holding.isHeld) return;
     holding.isHeld = false;
-    for (const scope of holding.scopes) {
-      scope.holdings.delete(holding);
-      scope.bytes -= holding.bytes;
-    }
+    endWait(holding);
+    for (const scope of holding.scopes) scope.bytes -= holding.bytes;
     if (isEmpty(this.#connections.get(connection))) this.#connections.delete(connection);
     if (isEmpty(this.#callers.get(caller))) this.#callers.delete(caller);
   }
@@ -187,18 +189,32 @@ export class HeldBytes {
 
   #dropOld(): void {
     const latestMs = this.#clock.monotonicMs() - this.#limits.transferWaitMaxMs;
-    for (const holding of this.#all.holdings) {
-      if (holding.sinceMs > latestMs) return;
+    for (;;) {
+      const [holding] = this.#all.holdings;
+      if (holding === undefined || holding.sinceMs > latestMs) return;
       this.dropped.transfer_wait_max += 1;
       this.#drop(holding);
     }
   }
 }
 
+/** Puts a holding behind all that wait, in each of its scopes. */
+function beginWait(holding: Holding): void {
+  holding.places = holding.scopes.map(({ holdings }) => {
+    const place = new Node(holding);
+    holdings.pushNode(place);
+    return place;
+  });
+}
+
+function endWait({ places }: Holding): void {
+  for (const place of places) place.list?.removeNode(place);
+}
+
 function newScope(limit: HeldBytesLimit, bytesMax: number): Scope {
-  return { limit, bytesMax, bytes: 0, holdings: new Set() };
+  return { limit, bytesMax, bytes: 0, holdings: new Yallist() };
 }
 
 function isEmpty(scope: Scope | undefined): boolean {
-  return scope?.holdings.size === 0 && scope.bytes === 0;
+  return scope?.holdings.length === 0 && scope.bytes === 0;
 }

@@ -35,10 +35,16 @@ type Push = (bytes: Buffer | null, encoding?: BufferEncoding) => boolean;
 // call than a WeakMap, which every collection of garbage has to go through.
 const TRANSFER = Symbol("transfer");
 
+/** A stream, as far as counting changes it. */
+interface CountedStream {
+  [TRANSFER]?: Transfer;
+  push: Push;
+  write: Write;
+}
+
 /** Returns the transfer of a stream; undefined where none is counted. */
 export function transferOf(stream: object | undefined): Transfer | undefined {
-  const found: unknown = stream && Reflect.get(stream, TRANSFER);
-  return found instanceof Transfer ? found : undefined;
+  return (stream as CountedStream | undefined)?.[TRANSFER];
 }
 
 /**
@@ -74,7 +80,7 @@ export class Transfer {
     this.#parts = parts;
     this.#heldFor = heldFor;
     this.#stream = stream;
-    Reflect.set(stream, TRANSFER, this);
+    (stream as CountedStream)[TRANSFER] = this;
     stream.on("close", () => {
       this.#releaseAll();
     });
@@ -82,10 +88,10 @@ export class Transfer {
 
   /** Counts the request until its stream closes, and while it is worked on. */
   countRequest(): void {
-    const stream = this.#stream;
+    const stream: CountedStream = this.#stream;
     this.#request = this.#hold(CALL_BYTES);
-    this.#push = Reflect.get(stream, "push") as Push;
-    stream.push = pushCounted as typeof stream.push;
+    this.#push = stream.push;
+    stream.push = pushCounted;
   }
 
   /** Takes in what a peer has sent; null: the request is whole. */
@@ -116,9 +122,9 @@ export class Transfer {
 
   /** Has the stream write each message in pieces, and counts what has not gone. */
   countReply(): void {
-    const stream = this.#stream;
-    this.#write = Reflect.get(stream, "write") as Write;
-    stream.write = writeCounted as typeof stream.write;
+    const stream: CountedStream = this.#stream;
+    this.#write = stream.write;
+    stream.write = writeCounted;
   }
 
   /** Writes a message, and tells when all of it has gone. grpc-js writes the next one after that. */

@@ -17,7 +17,6 @@ export function describeClock(fact: Fact): void {
 
       expect(await world.outcome(session)).toBe("expired-idle");
       expect(await world.state(session)).toBe("expired");
-      expect(await inBatch(world, session)).toBe("expired-idle");
       expect(await touched(world, session)).toBe("expired-idle");
       expect((await world.tryRotate(session, "periodic")).kind).toBe("refused");
     });
@@ -78,11 +77,6 @@ export function describeClock(fact: Fact): void {
     expect(await world.outcome(session)).toBe("expired-idle");
     expect(await world.outcome(other)).toBe("valid");
   });
-}
-
-async function inBatch(world: World, ticket: Ticket): Promise<string | undefined> {
-  const commands = [world.validateCommand(ticket)];
-  return (await world.store.sessions.validateBatch(PARTITION, commands))[0]?.outcome;
 }
 
 async function touched(world: World, { sessionId, tokenDigest }: Ticket): Promise<unknown> {

@@ -98,7 +98,7 @@ export function describeFollow(fact: Fact): void {
       const next = await world.rotate(session, "periodic");
       const commands = [session, next].map((ticket) => world.validateCommand(ticket));
 
-      const replies = await world.store.sessions.validateBatch(world.start.partition, commands);
+      const replies = await world.validateTogether(commands);
 
       expect(replies.map(({ tokenFamily }) => tokenFamily)).toEqual([
         session.revision,
@@ -191,12 +191,12 @@ export function describeFollow(fact: Fact): void {
         world.validateCommand({ ...session, tokenDigest: "" }, { tokenFamily: session.revision }),
       ];
 
-      const batch = await world.store.sessions.validateBatch(world.start.partition, commands);
+      const batch = await world.validateTogether(commands);
 
       expect(batch.map(({ outcome }) => outcome)).toEqual(["rotated", "valid", "valid"]);
-      expect(batch).toEqual(
-        await Promise.all(commands.map((command) => world.store.sessions.validate(command))),
-      );
+      for (const [index, command] of commands.entries()) {
+        expect(await world.store.sessions.validate(command)).toEqual(batch[index]);
+      }
     });
   });
 }

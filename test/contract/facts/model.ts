@@ -113,8 +113,7 @@ class Run {
 
   /** Compares the model with the store for every session. */
   async compare(): Promise<void> {
-    const replies = await this.#world.store.sessions.validateBatch(
-      PARTITION,
+    const replies = await this.#world.validateTogether(
       this.#sessions.map(({ ticket }) => this.#world.validateCommand(ticket)),
     );
     expect(replies.map(({ outcome }) => outcome === "valid")).toEqual(

@@ -101,10 +101,9 @@ export function describeValidate(fact: Fact): void {
         world.validateCommand(live),
       ];
 
-      const batch = await world.store.sessions.validateBatch(live.revision.partition, commands);
-      const singles = await Promise.all(
-        commands.map((command) => world.store.sessions.validate(command)),
-      );
+      const batch = await world.validateTogether(commands);
+      const singles = [];
+      for (const command of commands) singles.push(await world.store.sessions.validate(command));
 
       expect(batch).toEqual(singles);
       expect(batch.map(({ outcome }) => outcome)).toEqual([
@@ -115,12 +114,6 @@ export function describeValidate(fact: Fact): void {
         "insufficient-aal",
         "valid",
       ]);
-    });
-
-    fact("of none answers none", async (world) => {
-      const { partition } = world.start;
-
-      expect(await world.store.sessions.validateBatch(partition, [])).toEqual([]);
     });
   });
   describePrecedence(fact);
@@ -513,10 +506,7 @@ function describeRequirements(fact: Fact): void {
         const commands = asked.map((requirements) =>
           world.validateCommand(session, { requirements, tenantId: TENANT }),
         );
-        const replies = await world.store.sessions.validateBatch(
-          session.revision.partition,
-          commands,
-        );
+        const replies = await world.validateTogether(commands);
         const expected = asked.map(({ minAal, maxAuthAgeMs, requiredAmr }) => {
           if (aal < minAal || requiredAmr.some((method) => !amr.includes(method))) {
             return "insufficient-aal";

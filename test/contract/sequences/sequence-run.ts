@@ -111,9 +111,8 @@ export class SequenceRun {
             variant: step.variant + 7 * offset,
           }),
         );
-        return await sessions.validateBatch(
-          PARTITION,
-          items.map((item) => ({ ...item, minRevision: undefined })),
+        return await Promise.all(
+          items.map((item) => sessions.validate({ ...item, minRevision: undefined })),
         );
       }
       case "touch": {

@@ -23,6 +23,13 @@ export interface IncomingCall {
   getAuthContext: ServerUnaryCall<unknown, unknown>["getAuthContext"];
 }
 
+const IDENTITY = Symbol("identity");
+
+/** The metadata of one call, which is identified before its message and with it, and hashed once. */
+interface IdentifiedMetadata extends Metadata {
+  [IDENTITY]?: { readonly directory: CallerDirectory; readonly caller: Caller };
+}
+
 /** Names the callers of calls. */
 export class Authentication {
   readonly #directory: () => CallerDirectory | undefined;
@@ -43,7 +50,10 @@ export class Authentication {
     if (directory === undefined) {
       return LOCAL_CALLER;
     }
-    const caller = directory.findByPeer(this.#namesOf(call)) ?? findByKey(directory, call.metadata);
+    const names = this.#namesOf(call);
+    const metadata: IdentifiedMetadata = call.metadata;
+    if (metadata[IDENTITY]?.directory === directory) return metadata[IDENTITY].caller;
+    const caller = directory.findByPeer(names) ?? findByKey(directory, metadata);
     if (caller === undefined) {
       // One sentence for every reason: which it was would help whoever is guessing.
       throw new RpcError(
@@ -52,6 +62,7 @@ export class Authentication {
           "names one",
       );
     }
+    metadata[IDENTITY] = { directory, caller };
     return caller;
   }
 

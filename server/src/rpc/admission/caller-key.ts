@@ -20,5 +20,6 @@ export function streamKey(caller: Caller, peer: string): string {
 }
 
 function hostOf(peer: string): string {
-  return peer.replace(/:\d+$/, "");
+  const colon = peer.lastIndexOf(":");
+  return colon < 0 ? peer : peer.slice(0, colon);
 }

@@ -159,7 +159,8 @@ export class Overload {
   update(): void {
     const load = this.#load();
     while (load >= (SHEDDING_SHARES[this.#level]?.from ?? Infinity)) this.#level += 1;
-    while (load < (SHEDDING_SHARES[this.#level - 1]?.until ?? -Infinity)) this.#level -= 1;
+    while (this.#level > 0 && load < (SHEDDING_SHARES[this.#level - 1]?.until ?? -Infinity))
+      this.#level -= 1;
   }
 
   /** Resolves when no call is being worked on. */

@@ -7,27 +7,31 @@ import {
 import type { Caller } from "../../callers/caller.js";
 import { partitionOf } from "../../session/partition.js";
 import type { AuditOrigin } from "../../store/commands/audit-origin.js";
-import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.js";
-import { StoreBehindError } from "../../store/store-error.js";
+import type { ValidateCommand } from "../../store/commands/validate-session.js";
+import { inSteps } from "../../store/in-steps.js";
 import { requireTenant } from "../admission/authorization.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { BATCH_RULES } from "../rules/session-rules.js";
 import { type RpcError, toRpcStatus } from "../wire/status.js";
+import { putVarint, varintBytes } from "../wire/varint.js";
 import type { SessionEnvironment } from "./session-environment.js";
-import {
-  answer,
-  answerMalformed,
-  countMiss,
-  type ItemResult,
-  readValidate,
-} from "./validate-session.js";
+import { answerMalformed, askStore, readValidate } from "./validate-session.js";
 
 /*
- * BatchValidateSessions answers many tokens at the cost of few store calls: items are
- * grouped by the partition in their token, and each group is one call. Every item is
+ * BatchValidateSessions answers many tokens at the cost of few script calls: the store has the
+ * items of one partition share one. A batch takes one step at a time in each. Every item is
  * answered as if it were alone. An invalid item, one that asks for a revision this
  * replica has not seen, and a partition that is away fail no other items.
  */
+
+/** An error as it is told, and its encoded `google.rpc.Status`. */
+interface Failure {
+  readonly told: RpcError;
+  readonly status: Uint8Array;
+}
+
+/** The result of one item: an encoded response, or its failure. */
+type ItemResult = Buffer | Failure;
 
 interface PendingItem {
   readonly index: number;
@@ -53,7 +57,11 @@ export async function batchValidateSessions(
   enforceRules(BATCH_RULES, request);
   const batch = new Batch(environment, context);
   const groups = batch.read(request.items);
-  await Promise.all([...groups].map(([partition, items]) => batch.ask(partition, items)));
+  await Promise.all(
+    [...groups.values()].map((items) =>
+      inSteps(items, (part) => Promise.all(part.map((item) => batch.ask(item)))),
+    ),
+  );
   return encodeItems(batch.results);
 }
 
@@ -61,6 +69,8 @@ class Batch {
   readonly results: ItemResult[] = [];
   readonly #environment: SessionEnvironment;
   readonly #context: BatchContext;
+  /** The items of a script that failed have one error, which is logged once. */
+  readonly #failures = new Map<unknown, Failure>();
 
   constructor(environment: SessionEnvironment, context: BatchContext) {
     this.#environment = environment;
@@ -77,7 +87,7 @@ class Batch {
         requireTenant(this.#context.caller, item.tenantId);
         const command = readValidate(item);
         if (command === undefined) {
-          this.results[index] = { kind: "response", bytes: answerMalformed(this.#environment) };
+          this.results[index] = answerMalformed(this.#environment);
           return;
         }
         const partition = partitionOf(command.sessionId);
@@ -85,7 +95,7 @@ class Batch {
         group.push({ index, command });
         groups.set(partition, group);
       } catch (error) {
-        const told = this.#fail([{ index }], error);
+        const told = this.#fail(index, error);
         if (!refused.has(item.tenantId)) this.#context.onRefused(item, told);
         refused.add(item.tenantId);
       }
@@ -93,59 +103,24 @@ class Batch {
     return groups;
   }
 
-  /** Asks one partition. Never rejects. */
-  async ask(partition: number, items: readonly PendingItem[]): Promise<void> {
-    try {
-      const commands = items.map(({ command }) => command);
-      const replies = await this.#environment.store.validateBatch(partition, commands);
-      await Promise.all(items.map((item, position) => this.#settle(item, replies[position])));
-    } catch (error) {
-      const demanding = items.filter(({ command }) => command.minRevision !== undefined);
-      if (error instanceof StoreBehindError && items.length > 1 && demanding.length > 0) {
-        await this.#askApart(partition, items);
-      } else {
-        this.#fail(items, error);
-      }
-    }
-  }
-
-  /** Asks each item with a revision on its own: in a batch, one that fails would fail all. */
-  async #askApart(partition: number, items: readonly PendingItem[]): Promise<void> {
-    const easy = items.filter(({ command }) => command.minRevision === undefined);
-    const demanding = items.filter(({ command }) => command.minRevision !== undefined);
-    await Promise.all([
-      easy.length === 0 ? undefined : this.ask(partition, easy),
-      ...demanding.map((item) => this.ask(partition, [item])),
-    ]);
-  }
-
   /** Writes the result of one item. Never rejects: one that fails leaves the others as they are. */
-  async #settle(item: PendingItem, reply: ValidateReply | undefined): Promise<void> {
-    if (reply === undefined) {
-      this.#fail([item], new RangeError("the store answered fewer items than it was asked"));
-      return;
-    }
+  async ask({ index, command }: PendingItem): Promise<void> {
     try {
-      const { command } = item;
-      const { callerKey } = this.#context;
-      await countMiss(this.#environment, { command, reply, callerKey });
-      if (reply.outcome === "binding-mismatch") {
-        this.#environment.onMismatch(this.#context.origin, command);
-      }
-      const bytes = answer(this.#environment, command, reply);
-      this.results[item.index] = { kind: "response", bytes };
+      this.results[index] = await askStore(this.#environment, command, this.#context);
     } catch (error) {
-      this.#fail([item], error);
+      this.#fail(index, error);
     }
   }
 
-  #fail(items: readonly { readonly index: number }[], error: unknown): RpcError {
-    const told = this.#context.explain(error);
-    const status = toRpcStatus(told);
-    for (const { index } of items) {
-      this.results[index] = { kind: "status", status };
+  #fail(index: number, error: unknown): RpcError {
+    let failure = this.#failures.get(error);
+    if (failure === undefined) {
+      const told = this.#context.explain(error);
+      failure = { told, status: Status.encode(toRpcStatus(told)).finish() };
+      this.#failures.set(error, failure);
     }
-    return told;
+    this.results[index] = failure;
+    return failure.told;
   }
 }
 
@@ -155,21 +130,27 @@ const RESPONSE = 0x0a;
 const STATUS = 0x12;
 
 function encodeItems(results: readonly ItemResult[]): Buffer {
-  const parts: Buffer[] = [];
+  let size = 0;
+  for (const result of results) size += fieldBytes(fieldBytes(bytesOf(result).length));
+  const out = Buffer.allocUnsafe(size);
+  let at = 0;
   for (const result of results) {
-    const isResponse = result.kind === "response";
-    const bytes = isResponse ? result.bytes : Buffer.from(Status.encode(result.status).finish());
-    const inner = head(isResponse ? RESPONSE : STATUS, bytes.length);
-    parts.push(head(ITEMS, inner.length + bytes.length), inner, bytes);
+    const bytes = bytesOf(result);
+    out[at] = ITEMS;
+    at = putVarint(out, at + 1, fieldBytes(bytes.length));
+    out[at] = bytes === result ? RESPONSE : STATUS;
+    at = putVarint(out, at + 1, bytes.length);
+    out.set(bytes, at);
+    at += bytes.length;
   }
-  return Buffer.concat(parts);
+  return out;
 }
 
-/** Encodes a tag and a length, which is below 2^28. */
-function head(tag: number, length: number): Buffer {
-  const bytes = [tag];
-  let rest = length;
-  for (; rest > 127; rest >>>= 7) bytes.push((rest & 127) | 128);
-  bytes.push(rest);
-  return Buffer.from(bytes);
+function bytesOf(result: ItemResult): Uint8Array {
+  return Buffer.isBuffer(result) ? result : result.status;
+}
+
+/** Computes the size of a field with its tag and its length. */
+function fieldBytes(length: number): number {
+  return 1 + varintBytes(length) + length;
 }

@@ -1,6 +1,5 @@
 import {
   type Revision as WireRevision,
-  type Status as RpcStatus,
   type ValidateSessionRequest,
   TouchMode,
 } from "@coatcheck/proto";
@@ -22,11 +21,6 @@ import {
 } from "../wire/validate-reply.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
-/** The result of one item of a batch: an encoded response, or the status of its failure. */
-export type ItemResult =
-  | { readonly kind: "response"; readonly bytes: Buffer }
-  | { readonly kind: "status"; readonly status: RpcStatus };
-
 /** Answers one token with an encoded `ValidateSessionResponse`. */
 export async function validateSession(
   environment: SessionEnvironment,
@@ -41,8 +35,21 @@ export async function validateSession(
     const tenantIds = tenantsToWatch(context.caller, request.anyTenant.tenantIds);
     command = { ...command, tenantId: await findTenant(environment, command, tenantIds) };
   }
+  return await askStore(environment, command, context);
+}
+
+/** Asks the store about one token, counts what it says and encodes the response. */
+export async function askStore(
+  environment: SessionEnvironment,
+  command: ValidateCommand,
+  context: Pick<CallContext, "callerKey" | "origin">,
+): Promise<Buffer> {
   const reply = await environment.store.validate(command);
-  await countMiss(environment, { command, reply, callerKey: context.callerKey });
+  // A followed session that is gone is no guess: it names no secret, and the connections of a
+  // service that was away would use up what its users may miss.
+  if (reply.outcome === "not-found" && command.tokenFamily === undefined) {
+    await environment.rates.countMiss({ caller: context.callerKey, sessionId: command.sessionId });
+  }
   if (reply.outcome === "binding-mismatch") environment.onMismatch(context.origin, command);
   return answer(environment, command, reply);
 }
@@ -84,28 +91,8 @@ export function readValidate(request: ValidateSessionRequest): ValidateCommand |
   );
 }
 
-/**
- * Counts a token that nobody made. A followed session that is gone is no guess: it names no
- * secret, and the connections of a service that was away would use up what its users may miss.
- */
-export async function countMiss(
-  environment: SessionEnvironment,
-  {
-    command: { sessionId, tokenFamily },
-    reply,
-    callerKey,
-  }: {
-    readonly command: ValidateCommand;
-    readonly reply: ValidateReply;
-    readonly callerKey: string;
-  },
-): Promise<void> {
-  if (reply.outcome !== "not-found" || tokenFamily !== undefined) return;
-  await environment.rates.countMiss({ caller: callerKey, sessionId });
-}
-
 /** Counts the store's answer and encodes it as a response. */
-export function answer(
+function answer(
   environment: SessionEnvironment,
   command: ValidateCommand,
   stored: ValidateReply,

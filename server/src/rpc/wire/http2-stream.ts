@@ -8,6 +8,13 @@ export interface Transport {
   once(event: "close", listener: () => void): void;
 }
 
+/** A layer of a call of grpc-js. Its fields are read by name: `Reflect.get` is slow for each call. */
+interface Layer {
+  readonly call?: Layer;
+  readonly nextCall?: Layer;
+  readonly stream?: Partial<Transport>;
+}
+
 /**
  * Finds the HTTP/2 stream under a call.
  *
@@ -17,13 +24,10 @@ export interface Transport {
  * `test/rpc/watch-backpressure.test.ts` and `connection-age.test.ts` notice.
  */
 export function transportOf(call: object): Transport | undefined {
-  let layer: unknown = Reflect.get(call, "call");
+  let layer = (call as Layer).call;
   for (let depth = 0; depth < 8 && isObject(layer); depth += 1) {
-    const found: unknown = Reflect.get(layer, "stream");
-    if (isTransport(found)) {
-      return found;
-    }
-    layer = Reflect.get(layer, "nextCall");
+    if (isTransport(layer.stream)) return layer.stream;
+    layer = layer.nextCall;
   }
   return undefined;
 }
@@ -33,11 +37,10 @@ export function isObject(value: unknown): value is object {
   return typeof value === "object" && value !== null;
 }
 
-function isTransport(value: unknown): value is Transport {
+function isTransport(value: Layer["stream"]): value is Transport {
   return (
-    isObject(value) &&
-    typeof Reflect.get(value, "close") === "function" &&
-    typeof Reflect.get(value, "once") === "function" &&
-    typeof Reflect.get(value, "closed") === "boolean"
+    typeof value?.close === "function" &&
+    typeof value.once === "function" &&
+    typeof value.closed === "boolean"
   );
 }

@@ -10,6 +10,7 @@ import {
   toWireOutcome,
   toWireRevision,
 } from "./convert.js";
+import { putVarint, varintBytes } from "./varint.js";
 
 /*
  * Encodes the answer to a validation.
@@ -237,22 +238,3 @@ class ScratchWriter {
 }
 
 const scratch = new ScratchWriter();
-
-function putVarint(bytes: Buffer, start: number, value: number): number {
-  let at = start;
-  let rest = value;
-  // Division, not shifts: values reach 2^53.
-  while (rest > 127) {
-    bytes[at] = (rest % 128) | 128;
-    rest = Math.floor(rest / 128);
-    at += 1;
-  }
-  bytes[at] = rest;
-  return at + 1;
-}
-
-function varintBytes(value: number): number {
-  let bytes = 1;
-  for (let rest = value; rest > 127; rest = Math.floor(rest / 128)) bytes += 1;
-  return bytes;
-}

@@ -230,10 +230,6 @@ class ProcessStore implements MemoryStore {
         ),
       validate: (command) =>
         this.#answer(() => validateSession(this.#of(command.sessionId), command)),
-      validateBatch: (partition, commands) =>
-        this.#answer(() =>
-          commands.map((command) => validateSession(this.#at(partition), command)),
-        ),
       touch: (partition, uses, tenantIds) =>
         this.#answer(() => touchSessions(this.#at(partition), uses, tenantIds)),
       read: (sessionId, precondition, options) =>

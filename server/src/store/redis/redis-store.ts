@@ -50,7 +50,7 @@ import { setIncident } from "./set-incident.js";
 import { settleSessions } from "./settle-sessions.js";
 import { touchSessions } from "./touch-sessions.js";
 import { updateSession } from "./update-session.js";
-import { validateBatch, validateSession } from "./validate-session.js";
+import { createValidate } from "./validate-session.js";
 
 /*
  * The store of production. Every operation is one script in `server/lua/`, and each
@@ -262,8 +262,7 @@ class RedisStore implements Store {
     const { auditRetentionMs = AUDIT_RETENTION_MS } = this.#options;
     return {
       create: (command, isAwaited) => createSession(link, command, isAwaited),
-      validate: (command) => validateSession(link, command),
-      validateBatch: (partition, commands) => validateBatch(link, { partition, commands }),
+      validate: createValidate(link),
       touch: (partition, uses, tenantIds) => touchSessions(link, { partition, uses, tenantIds }),
       read: (sessionId, precondition, options) =>
         readSession(link, sessionId, { ...options, precondition }),

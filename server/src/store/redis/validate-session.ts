@@ -1,133 +1,120 @@
 import { keyDigest, partitionOf } from "../../session/partition.js";
-import { compareRevisions, type Revision } from "../../session/revision.js";
 import type { BindingField } from "../../session/rules/checks.js";
 import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
-import { inSteps } from "../in-steps.js";
+import { STEP_SESSIONS } from "../in-steps.js";
 import { StoreBehindError } from "../store-error.js";
+import { isRefusal } from "./link/redis-error.js";
 import type { LinkCall, RedisLink } from "./link/redis-link.js";
 import { decodeOutcome, readEnd, readRecord } from "./reply/decode-session.js";
 import { PackedReader } from "./reply/packed.js";
-import { encodeRevision, ReplyList, toBytes } from "./reply/reply.js";
+import { encodeRevision, type Reply, ReplyList } from "./reply/reply.js";
 
 /*
  * Answers tokens. This is the hot path: only the digests of token, tenant and clients
  * go to Redis. The rest of what a request may ask is rare, so it goes as JSON and is
  * absent otherwise.
  *
- * One operation has three scripts. `validate_session` answers one token.
- * `validate_batch` answers some in one step, which is cheaper than its parts.
- * `validate_readonly` writes nothing and is sent where Redis refuses every write.
+ * The questions of one partition and one turn of the event loop share a script call, whoever
+ * asked them. None joins a call that was sent, and equal tokens are not merged: every answer is
+ * read after its question came, so it knows every revocation that was confirmed before (R1).
  */
 
-/** Answers one token. */
-export async function validateSession(
+/** A command, and the ways to tell its caller. */
+interface Question {
+  readonly command: ValidateCommand;
+  readonly resolve: (reply: ValidateReply) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+const DIGEST_CHARS = 64;
+
+/** A digest that no token has. */
+const NO_TOKEN = "0".repeat(DIGEST_CHARS);
+
+/** Makes the function that answers one token. */
+export function createValidate(
   link: RedisLink,
-  command: ValidateCommand,
-): Promise<ValidateReply> {
-  const partition = partitionOf(command.sessionId);
-  const minRevision = floorOf(partition, command);
-  const call: LinkCall = {
-    partition,
-    attempt: "validate a token",
-    keys: [link.keys.head(partition), link.keys.session(partition, command.sessionId)],
-    args: [
-      digestOf(command),
-      link.keys.tenant(command.tenantId),
-      command.touch ? "1" : "0",
-      encodeOptions(command),
-      minRevision === undefined ? "" : encodeRevision(minRevision),
-    ],
-  };
-  const reply = await link.run("validate_session", call, (code) =>
-    code === "MISCONF" ? link.send("validate_readonly", toReadOnly(call)) : undefined,
-  );
-  return decode(command, toBytes(reply));
-}
-
-/** Tokens of one partition. */
-interface Batch {
-  readonly partition: number;
-  readonly commands: readonly ValidateCommand[];
-}
-
-/** Answers many tokens of one partition, a few in each step. */
-export async function validateBatch(
-  link: RedisLink,
-  { partition, commands }: Batch,
-): Promise<readonly ValidateReply[]> {
-  return await inSteps(
-    commands,
-    async (part) => await validateStep(link, { partition, commands: part }),
-  );
-}
-
-async function validateStep(
-  link: RedisLink,
-  { partition, commands }: Batch,
-): Promise<readonly ValidateReply[]> {
-  const { keys } = link;
-  const floor = highestFloor(partition, commands);
-  const call: LinkCall = {
-    partition,
-    attempt: "validate tokens",
-    weight: commands.length,
-    keys: [
-      keys.head(partition),
-      ...commands.map(({ sessionId }) => keys.session(partition, sessionId)),
-    ],
-    args: [
-      commands.map(digestOf).join(""),
-      commands.map(({ tenantId }) => keys.tenant(tenantId)).join(""),
-      commands.map(({ touch }) => (touch ? "1" : "0")).join(""),
-      encodeBatchOptions(commands),
-      floor === undefined ? "" : encodeRevision(floor),
-    ],
-  };
-  // A batch that is refused for MISCONF answers with no item; single tokens have another script.
-  const reply = await link.run("validate_batch", call, (code) =>
-    code === "MISCONF" ? Promise.resolve([]) : undefined,
-  );
-  const list = new ReplyList(reply);
-  if (list.length === 0) {
-    return await Promise.all(commands.map(async (command) => await validateSession(link, command)));
-  }
-  return commands.map((command, index) =>
-    decode(command, list.bytes(Math.min(index, list.length - 1))),
-  );
-}
-
-function toReadOnly(call: LinkCall): LinkCall {
-  const [token, tenant, , options, floor] = call.args;
-  return { ...call, args: [token ?? "", tenant ?? "", options ?? "", floor ?? ""] };
-}
-
-/** Finds the revision that the reply must have reached. One of another partition says nothing here. */
-function floorOf(partition: number, { minRevision }: ValidateCommand): Revision | undefined {
-  return minRevision?.partition === partition ? minRevision : undefined;
-}
-
-function highestFloor(
-  partition: number,
-  commands: readonly ValidateCommand[],
-): Revision | undefined {
-  let highest: Revision | undefined;
-  for (const command of commands) {
-    const floor = floorOf(partition, command);
-    if (floor !== undefined && (highest === undefined || compareRevisions(floor, highest) > 0)) {
-      highest = floor;
+): (command: ValidateCommand) => Promise<ValidateReply> {
+  const unsent = new Map<number, Question[]>();
+  function endTurn(): void {
+    for (const [partition, questions] of unsent) {
+      for (let first = 0; first < questions.length; first += STEP_SESSIONS) {
+        void ask(link, partition, questions.slice(first, first + STEP_SESSIONS));
+      }
     }
+    unsent.clear();
+    link.flush();
   }
-  return highest;
+  return (command) =>
+    new Promise((resolve, reject) => {
+      if (unsent.size === 0) setImmediate(endTurn);
+      const partition = partitionOf(command.sessionId);
+      const questions = unsent.get(partition);
+      if (questions === undefined) unsent.set(partition, [{ command, resolve, reject }]);
+      else questions.push({ command, resolve, reject });
+    });
 }
 
-/** The digest of the token; of a followed session, which presents none, one that no token has. */
-function digestOf({ tokenDigest, tokenFamily }: ValidateCommand): string {
-  return tokenFamily === undefined ? tokenDigest : "0".repeat(64);
+/** Runs one script for some questions, and tells each its answer or its error. Never rejects. */
+async function ask(
+  link: RedisLink,
+  partition: number,
+  questions: readonly Question[],
+): Promise<void> {
+  // A corrupt record stops the script for all. Asked one by one, it hurts only itself.
+  function splitAtError(code: string): Promise<Reply> | undefined {
+    return questions.length > 1 && !isRefusal(code) ? Promise.resolve(null) : undefined;
+  }
+  try {
+    const call = toCall(link, partition, questions);
+    const reply = await link.run("validate_session", call, (code) =>
+      code === "MISCONF" ? link.send("validate_readonly", call, splitAtError) : splitAtError(code),
+    );
+    if (reply === null && questions.length > 1) {
+      for (const question of questions) void ask(link, partition, [question]);
+    } else {
+      tell(questions, new ReplyList(reply));
+    }
+  } catch (error) {
+    for (const { reject } of questions) reject(error);
+  }
 }
 
-function toOptions(command: ValidateCommand): object | undefined {
+function tell(questions: readonly Question[], replies: ReplyList): void {
+  questions.forEach(({ command, resolve, reject }, index) => {
+    try {
+      resolve(decodeAnswer(command.sessionId, replies.bytes(index)));
+    } catch (error) {
+      reject(error);
+    }
+  });
+}
+
+function toCall(link: RedisLink, partition: number, questions: readonly Question[]): LinkCall {
+  const keys = [link.keys.head(partition)];
+  let packed = "";
+  let options: Record<number, object> | undefined;
+  for (const { command } of questions) {
+    const own = toOptions(partition, command);
+    if (own !== undefined) (options ??= {})[keys.length] = own;
+    keys.push(link.keys.session(partition, command.sessionId));
+    packed += digestOf(command) + link.keys.tenant(command.tenantId) + (command.touch ? "1" : "0");
+  }
+  const args = [packed, options === undefined ? "" : JSON.stringify(options)];
+  return { partition, attempt: "validate a token", weight: questions.length, keys, args };
+}
+
+/** Returns 64 characters, also where no token is presented: fewer would shift the questions of others. */
+function digestOf({ tokenDigest }: ValidateCommand): string {
+  return tokenDigest.length === DIGEST_CHARS ? tokenDigest : NO_TOKEN;
+}
+
+function toOptions(partition: number, command: ValidateCommand): object | undefined {
   const { audienceClientIds, binding, requirements, tenantId, tokenFamily } = command;
+  // A revision of another partition says nothing here.
+  const revision = command.minRevision?.partition === partition ? command.minRevision : undefined;
   if (
+    revision === undefined &&
     audienceClientIds.length === 0 &&
     binding === undefined &&
     requirements === undefined &&
@@ -136,6 +123,7 @@ function toOptions(command: ValidateCommand): object | undefined {
     return undefined;
   }
   return {
+    ...(revision === undefined ? {} : { revision: encodeRevision(revision) }),
     ...(tokenFamily === undefined ? {} : { family: encodeRevision(tokenFamily) }),
     ...(audienceClientIds.length === 0
       ? {}
@@ -161,29 +149,6 @@ function toOptions(command: ValidateCommand): object | undefined {
   };
 }
 
-function encodeOptions(command: ValidateCommand): string {
-  const options = toOptions(command);
-  return options === undefined ? "" : JSON.stringify(options);
-}
-
-function encodeBatchOptions(commands: readonly ValidateCommand[]): string {
-  const entries = commands.flatMap((command, index) => {
-    const options = toOptions(command);
-    return options === undefined ? [] : [[String(index + 1), options] as const];
-  });
-  return entries.length === 0 ? "" : JSON.stringify(Object.fromEntries(entries));
-}
-
-function decode({ sessionId }: ValidateCommand, packed: Buffer): ValidateReply {
-  const reply = decodeAnswer(sessionId, packed);
-  if (reply === "behind") {
-    throw new StoreBehindError(
-      `Cannot validate in partition ${partitionOf(sessionId)}: its log has not reached the revision asked for`,
-    );
-  }
-  return reply;
-}
-
 // The codes of lib/answer.lua.
 const BEHIND = 255;
 const FLAG_AUTHENTICATED = 1;
@@ -191,20 +156,21 @@ const FLAG_GRACE = 2;
 const FLAG_END = 4;
 const FLAG_FAMILY = 64;
 const FLAG_RECOVERABLE = 128;
+const FLAGS_WARNING = 8 + 16 + 32;
 const WARNINGS: readonly (readonly [flag: number, field: BindingField])[] = [
   [8, "ip_address"],
   [16, "user_agent"],
   [32, "device_id"],
 ];
 
-/**
- * Decodes the answer for one token; "behind" where the log ends before what the caller has seen.
- */
-function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply | "behind" {
+/** Decodes the answer for one token. Throws where the log ends before what the caller has seen. */
+function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply {
   const reader = new PackedReader(packed);
   const code = reader.byte();
   if (code === BEHIND) {
-    return "behind";
+    throw new StoreBehindError(
+      `Cannot validate in partition ${partitionOf(sessionId)}: its log has not reached the revision asked for`,
+    );
   }
   const outcome = decodeOutcome(code);
   const flags = reader.byte();
@@ -235,6 +201,8 @@ function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply | "behin
     end,
     recoverableForMs,
     bindingWarnings:
-      flags < 8 ? [] : WARNINGS.filter(([flag]) => (flags & flag) !== 0).map(([, field]) => field),
+      (flags & FLAGS_WARNING) === 0
+        ? []
+        : WARNINGS.filter(([flag]) => (flags & flag) !== 0).map(([, field]) => field),
   };
 }

@@ -1,3 +1,5 @@
+import { Node, Yallist } from "yallist";
+
 import type { Clock, Timer } from "../../../base/clock.js";
 
 /*
@@ -41,7 +43,7 @@ export class Outstanding {
   /** The number of calls, by queue, for which nobody waits any more. */
   readonly #late = new Map<number, number>();
   /** Those that somebody waits for, in the order in which they were sent. */
-  readonly #waited = new Set<WaitedCall>();
+  readonly #waited = new Yallist<WaitedCall>();
   /** One timer, for the first of them: a timer for each call costs more than all the rest here. */
   #timer: Timer | undefined;
   #weight = 0;
@@ -77,8 +79,8 @@ export class Outstanding {
     const sentAtMs = this.#clock.monotonicMs();
     this.#weight += weight;
     return await new Promise((resolve, reject) => {
-      const call: WaitedCall = { queue, weight, sentAtMs, giveUp: reject, isLate: false };
-      this.#waited.add(call);
+      const call = new Node<WaitedCall>({ queue, weight, sentAtMs, giveUp: reject, isLate: false });
+      this.#waited.pushNode(call);
       this.#arm();
       reply.then(
         (value) => {
@@ -94,11 +96,12 @@ export class Outstanding {
     });
   }
 
-  #settle(call: WaitedCall): void {
+  #settle(place: Node<WaitedCall>): void {
+    const call = place.value;
     this.#weight -= call.weight;
-    this.#waited.delete(call);
+    place.list?.removeNode(place);
     if (call.isLate) this.#countLate(call.queue, -1);
-    if (this.#waited.size === 0) {
+    if (this.#waited.length === 0) {
       this.#timer?.cancel();
       this.#timer = undefined;
     }
@@ -122,9 +125,10 @@ export class Outstanding {
 
   /** Ends the wait for the calls that were sent until an instant. */
   #giveUp(latestMs: number): void {
-    for (const call of this.#waited) {
+    while (this.#waited.head !== undefined) {
+      const call = this.#waited.head.value;
       if (call.sentAtMs > latestMs) return;
-      this.#waited.delete(call);
+      this.#waited.removeNode(this.#waited.head);
       call.isLate = true;
       this.#countLate(call.queue, 1);
       // In the words of the driver, which redis-error.ts and failure-reason.ts know.

@@ -108,7 +108,7 @@ export class RedisLink {
   readonly #onDenied: LinkOptions["onDenied"];
   readonly #isOpenElsewhere: LinkOptions["isOpenElsewhere"];
   #leftAtMs = -Infinity;
-  #corked = false;
+  #corked: { uncork(): void } | undefined;
   #breaks = 0;
 
   constructor(options: LinkOptions) {
@@ -262,9 +262,7 @@ export class RedisLink {
 
   /** Waits until the partition is open. All who wait share one pull. */
   async ready(partition: number): Promise<void> {
-    if (this.isOpen(partition)) {
-      return;
-    }
+    if (this.isOpen(partition)) return;
     const pending = this.#opening.get(partition);
     if (pending !== undefined) {
       await pending;
@@ -299,9 +297,7 @@ export class RedisLink {
   }
 
   #measure(name: ScriptName, result: CommandResult, startedAtMs: number): void {
-    if (this.#meter !== undefined) {
-      this.#meter.command(name, result, this.#meter.clock.monotonicMs() - startedAtMs);
-    }
+    this.#meter?.command(name, result, this.#meter.clock.monotonicMs() - startedAtMs);
   }
 
   /**
@@ -332,17 +328,19 @@ export class RedisLink {
     return this.#outstanding.isSilent(this.#queueOf(partition));
   }
 
+  /** Writes what is held back. For a caller that is at the end of the turn already. */
+  flush(): void {
+    this.#corked?.uncork();
+    this.#corked = undefined;
+  }
+
   #cork(): void {
     // A cluster has a socket for each node, and chooses it later than here.
-    if (this.#corked || this.#client.isCluster || !("stream" in this.#client)) {
-      return;
-    }
-    const { stream } = this.#client;
-    this.#corked = true;
-    stream.cork();
+    if (this.#corked || this.#client.isCluster || !("stream" in this.#client)) return;
+    this.#corked = this.#client.stream;
+    this.#client.stream.cork();
     setImmediate(() => {
-      this.#corked = false;
-      stream.uncork();
+      this.flush();
     });
   }
 }

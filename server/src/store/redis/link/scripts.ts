@@ -41,7 +41,6 @@ export const SCRIPT_NAMES = [
   "touch_sessions",
   "update_session",
   "rewrite_session",
-  "validate_batch",
   "validate_readonly",
   "validate_session",
 ] as const;
