@@ -113,7 +113,8 @@ describe("a line of calls that is stalled", () => {
     expect(owed).toBe(3);
     expect(refused).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
     expect(harness.store.condition().outstanding).toBe(3);
-    expect(await scriptsRun(harness.redis)).toBe(3);
+    // The three share one script.
+    expect(await scriptsRun(harness.redis)).toBe(1);
   });
 
   it("serves again with the first answer, and no call has to find that out", async () => {

@@ -51,6 +51,15 @@ const vectors = JSON.parse(
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 describe("token", () => {
+  it.each(["_", "-", "é"])(
+    "is none with %s in it, also where its checksum is right",
+    (character) => {
+      const token = formatToken(mintSessionId(3), character + randomSecret().slice(1));
+
+      expect(parseToken(token)).toBeUndefined();
+    },
+  );
+
   it.each(vectors.tokens)("matches the published vector $session_id", (vector) => {
     const secret = encodeSecret(Buffer.from(vector.secret_bytes, "hex"));
 
