@@ -1,0 +1,35 @@
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+
+/** Linux tells CPU times in hundredths of a second, whatever the kernel's own tick is. */
+const TICK_US = 10_000;
+
+/** Process ids by the name that the report uses. The times of several under one name are added. */
+export type Processes = Readonly<Record<string, number | readonly number[]>>;
+
+/** Starts counting. The result tells each name's CPU time since, user and system, in µs. */
+export function startCpuCount(processes: Processes): () => Record<string, number> {
+  const starts = Object.entries(processes).map(([name, pids]) => ({
+    name,
+    pids,
+    us: usedUs(pids),
+  }));
+  return () => Object.fromEntries(starts.map(({ name, pids, us }) => [name, usedUs(pids) - us]));
+}
+
+function usedUs(pids: Processes[string]): number {
+  if (typeof pids !== "number") return pids.reduce((sum, pid) => sum + usedUs(pid), 0);
+  if (pids === process.pid) {
+    const { user, system } = process.cpuUsage();
+    return user + system;
+  }
+  if (process.platform !== "linux") {
+    const time = execFileSync("ps", ["-o", "time=", "-p", String(pids)], { encoding: "utf8" });
+    return time.split(":").reduce((seconds, part) => seconds * 60 + Number(part), 0) * 1e6;
+  }
+  // utime and stime of proc(5), counted from behind the name, which may hold spaces.
+  const fields = readFileSync(`/proc/${pids}/stat`, "utf8")
+    .replace(/^.*\) /s, "")
+    .split(" ");
+  return (Number(fields[11]) + Number(fields[12])) * TICK_US;
+}

@@ -1,0 +1,74 @@
+import { type Processes, startCpuCount } from "./cpu.js";
+import type { Bench, Figure } from "./scenario.js";
+
+/**
+ * Runs each side once to warm it up, then all in turn, and returns each side's results by round.
+ * Every other round goes backwards, so that a drift favours no side. A quick run has one round
+ * and no warm-up.
+ */
+export async function interleave<Name extends string, Result>(
+  bench: Bench,
+  rounds: number,
+  sides: Readonly<Record<Name, (round: { isWarmUp: boolean }) => Result | Promise<Result>>>,
+): Promise<Record<Name, Result[]>> {
+  const names = Object.keys(sides) as Name[];
+  const results = {} as Record<Name, Result[]>;
+  for (const name of names) results[name] = [];
+  const [first, last] = bench.quick ? [1, 1] : [0, rounds];
+  for (let round = first; round <= last; round += 1) {
+    const isWarmUp = round === 0;
+    for (const name of round % 2 === 1 ? names : names.toReversed()) {
+      bench.progress(`${isWarmUp ? "warm-up" : `round ${round} of ${last}`}: ${name}`);
+      const result = await sides[name]({ isWarmUp });
+      if (!isWarmUp) results[name].push(result);
+    }
+  }
+  return results;
+}
+
+/** The work of one round. */
+interface Work {
+  readonly count: number;
+  /** The time that it took. @default the time of the whole call */
+  readonly seconds?: number;
+}
+
+/** The rate of one round, and each process's CPU time for one operation. */
+export interface Throughput {
+  readonly perSecond: number;
+  readonly cpuUs: Readonly<Record<string, number>>;
+}
+
+/** Measures some work, and passes on what it returned. CPU times of others go in steps of 10 ms. */
+export async function measure<Done extends Work>(
+  processes: Processes,
+  work: () => Done | Promise<Done>,
+): Promise<Done & Throughput> {
+  const cpuSince = startCpuCount(processes);
+  const startMs = performance.now();
+  const done = await work();
+  const seconds = done.seconds ?? (performance.now() - startMs) / 1000;
+  const each = Object.entries(cpuSince()).map(([name, us]) => [name, us / done.count] as const);
+  return { ...done, perSecond: done.count / seconds, cpuUs: Object.fromEntries(each) };
+}
+
+/** The rate of a side. */
+export function rateOf(side: string, rounds: readonly Throughput[]): Figure {
+  return { name: side, unit: "/s", better: "higher", samples: rounds.map((r) => r.perSecond) };
+}
+
+/** The CPU time of one of a side's processes, for one operation. */
+export function cpuOf(side: string, rounds: readonly Throughput[], process: string): Figure {
+  const samples = rounds.map(({ cpuUs }) => cpuUs[process] ?? NaN);
+  return { name: `${side}: CPU of ${process}`, unit: "µs", better: "lower", samples };
+}
+
+/** The rate of each side, followed by the CPU times of its processes. */
+export function throughputFigures(
+  sides: Readonly<Record<string, readonly Throughput[]>>,
+): Figure[] {
+  return Object.entries(sides).flatMap(([side, rounds]) => [
+    rateOf(side, rounds),
+    ...Object.keys(rounds[0]?.cpuUs ?? {}).map((process) => cpuOf(side, rounds, process)),
+  ]);
+}
