@@ -50,6 +50,8 @@ function build(): string {
     compile(`${name}/src`, join(root, name, "dist"));
     cpSync(`${ROOT}${name}/package.json`, join(root, name, "package.json"));
     symlinkSync(join(root, name), join(root, "node_modules/@coatcheck", name));
+    // A workspace's own versions of packages, if it has any.
+    symlinkSync(`${ROOT}${name}/node_modules`, join(root, name, "node_modules"));
   }
   for (const folder of TOOL_FOLDERS) compile(folder, join(root, folder));
   for (const path of ["server/lua", "proto/descriptors.binpb"]) {

@@ -3,6 +3,9 @@ import { readFileSync } from "node:fs";
 
 /** Linux tells CPU times in hundredths of a second, whatever the kernel's own tick is. */
 const TICK_US = 10_000;
+/** The user times in proc_pid_stat(5). The system time follows each. */
+const UTIME_FIELD = 14;
+const CUTIME_FIELD = 16;
 
 /** Process ids by the name that the report uses. The times of several under one name are added. */
 export type Processes = Readonly<Record<string, number | readonly number[]>>;
@@ -27,9 +30,18 @@ function usedUs(pids: Processes[string]): number {
     const time = execFileSync("ps", ["-o", "time=", "-p", String(pids)], { encoding: "utf8" });
     return time.split(":").reduce((seconds, part) => seconds * 60 + Number(part), 0) * 1e6;
   }
-  // utime and stime of proc(5), counted from behind the name, which may hold spaces.
-  const fields = readFileSync(`/proc/${pids}/stat`, "utf8")
+  return statUs(pids, UTIME_FIELD);
+}
+
+/** The CPU time of all children that have ended, in µs. Only Linux tells it. */
+export function endedChildrenUs(): number | undefined {
+  return process.platform === "linux" ? statUs(process.pid, CUTIME_FIELD) : undefined;
+}
+
+function statUs(pid: number, field: number): number {
+  // The second field is the name, which may hold spaces.
+  const fromThird = readFileSync(`/proc/${pid}/stat`, "utf8")
     .replace(/^.*\) /s, "")
     .split(" ");
-  return (Number(fields[11]) + Number(fields[12])) * TICK_US;
+  return (Number(fromThird[field - 3]) + Number(fromThird[field - 2])) * TICK_US;
 }

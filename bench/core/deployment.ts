@@ -31,13 +31,16 @@ export async function startRedis(
   return { url: server.url, port: server.port, pid: server.pid, admin };
 }
 
-interface AuthorityOptions {
+/** The settings of a replica. */
+export interface AuthorityOptions {
+  /** The name of its CPU profile. @default its port */
+  readonly name?: string;
   readonly port?: number;
   readonly env?: Readonly<Record<string, string>>;
   /** The configuration file, but for its limits. */
   readonly config?: object;
-  /** Over `PATIENT`. */
-  readonly limits?: Readonly<Record<string, string | number>>;
+  /** Over `PATIENT`; `undefined` is the shipped default. */
+  readonly limits?: Readonly<Record<string, string | number | undefined>>;
   readonly nodeArgs?: readonly string[];
 }
 
@@ -59,7 +62,13 @@ export async function startAuthority(
   );
   const { profileFolder } = bench;
   const profiling =
-    profileFolder === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${profileFolder}`];
+    profileFolder === undefined
+      ? []
+      : [
+          "--cpu-prof",
+          `--cpu-prof-dir=${profileFolder}`,
+          `--cpu-prof-name=${options.name ?? port}.cpuprofile`,
+        ];
   // The settings of whoever runs this would change what is measured.
   const inherited = Object.keys(process.env).filter((name) => /^(COATCHECK|OTEL)_/.test(name));
   const child = startBuilt(bench, "server/src/main.ts", {

@@ -72,3 +72,23 @@ export function throughputFigures(
     ...Object.keys(rounds[0]?.cpuUs ?? {}).map((process) => cpuOf(side, rounds, process)),
   ]);
 }
+
+type Sides<Name extends string> = Readonly<Record<Name, readonly Throughput[]>>;
+
+/** The rates of two sides, for a ratio. */
+export function rates<Name extends string>(
+  sides: Sides<Name>,
+  over: NoInfer<Name>,
+  under: NoInfer<Name>,
+): [Figure, Figure] {
+  return [rateOf(over, sides[over]), rateOf(under, sides[under])];
+}
+
+/** The CPU times of the process `server` of two sides, for a ratio. */
+export function serverTimes<Name extends string>(
+  sides: Sides<Name>,
+  over: NoInfer<Name>,
+  under: NoInfer<Name>,
+): [Figure, Figure] {
+  return [cpuOf(over, sides[over], "server"), cpuOf(under, sides[under], "server")];
+}

@@ -1,11 +1,7 @@
 import { randomBytes } from "node:crypto";
 
-import {
-  CreateSessionRequest,
-  type CreateSessionResponse,
-  SessionServiceClient,
-} from "@coatcheck/proto";
-import { credentials } from "@grpc/grpc-js";
+import { call, connect, type Connection } from "#server/cli/operator/connection.js";
+import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
 
 /** The tenant of seeded sessions. */
 export const TENANT = "bench";
@@ -17,35 +13,55 @@ export interface Seeded {
   readonly subject: string;
 }
 
-/** Creates sessions through an authority, each of a new subject, with a device and one attribute. */
-export async function seedSessions(address: string, count: number): Promise<Seeded[]> {
-  const client = new SessionServiceClient(address, credentials.createInsecure());
+/** The facts of each seeded session, as protobuf's JSON has them. */
+export const SESSION_FACTS = {
+  clientId: "web",
+  device: { id: "phone" },
+  attributes: { locale: "en" },
+};
+
+const CREATIONS_AT_ONCE = 32;
+
+/** Makes names of subjects that have no session yet. */
+export function newSubjects(count: number): string[] {
   const run = randomBytes(4).toString("hex");
+  return Array.from(
+    { length: count },
+    (_none, index) => `${run}-${String(index).padStart(6, "0")}`,
+  );
+}
+
+/** Creates sessions through an authority on loopback, each of a new subject. */
+export async function seedSessions(address: string, count: number): Promise<Seeded[]> {
+  const connection = connect({ target: address });
+  try {
+    return await createSessions(connection, { tenantId: TENANT, subjects: newSubjects(count) });
+  } finally {
+    connection.close();
+  }
+}
+
+/** Creates a session for each entry of `subjects`. It waits where a rate limit asks it to. */
+export async function createSessions(
+  connection: Connection,
+  { tenantId, subjects }: { readonly tenantId: string; readonly subjects: readonly string[] },
+): Promise<Seeded[]> {
+  const create = connection.sessions.createSession.bind(connection.sessions);
+  const attributes = new Map(Object.entries(SESSION_FACTS.attributes));
+  const waiting = subjects.values();
   const seeded: Seeded[] = [];
-  let next = 0;
   async function work(): Promise<void> {
-    while (next < count) {
-      const subject = `${run}-${next++}`;
+    for (const subject of waiting) {
       const request = CreateSessionRequest.create({
-        tenantId: TENANT,
+        ...SESSION_FACTS,
+        attributes,
+        tenantId,
         subject,
-        clientId: "web",
-        device: { id: "phone" },
-        attributes: new Map([["locale", "en"]]),
       });
-      const { token, session } = await new Promise<CreateSessionResponse>((resolve, reject) => {
-        client.createSession(request, (error, response) => {
-          if (error) reject(error);
-          else resolve(response);
-        });
-      });
+      const { token, session }: CreateSessionResponse = await call(connection, create, request);
       seeded.push({ token, sessionId: session?.sessionId ?? "", subject });
     }
   }
-  try {
-    await Promise.all(Array.from({ length: 32 }, work));
-    return seeded;
-  } finally {
-    client.close();
-  }
+  await Promise.all(Array.from({ length: CREATIONS_AT_ONCE }, work));
+  return seeded;
 }

@@ -30,3 +30,13 @@ export function ratio(
   const samples = over.samples.map((value, round) => value / (under.samples[round] ?? NaN));
   return { name, unit: "×", better, samples, ...(target && { target }) };
 }
+
+/**
+ * The range that holds the true median with about 95 % confidence, by ranks and so for any
+ * distribution. Below eight values it is all of their range, and less sure.
+ */
+export function medianRange(values: readonly number[]): { low: number; high: number } {
+  const sorted = values.toSorted((a, b) => a - b);
+  const cut = Math.max(0, Math.floor((sorted.length - 1.96 * Math.sqrt(sorted.length)) / 2));
+  return { low: sorted[cut] ?? NaN, high: sorted.at(-1 - cut) ?? NaN };
+}

@@ -1,0 +1,21 @@
+import { percentile } from "../core/statistics.js";
+import type { GhzReport } from "./program.js";
+
+type Calls = GhzReport["calls"];
+
+/** A percentile of the latency of the calls that were OK, in ms. NaN if none was. */
+export function latencyOf(calls: Calls, percent: number): number {
+  return percentile(
+    calls.filter(({ isOk }) => isOk).map(({ latencyMs }) => latencyMs),
+    percent,
+  );
+}
+
+/** Groups calls by the second in which they began: ghz itself reports all steps as one. */
+export function bySecond(calls: Calls): Calls[] {
+  const firstMs = calls.reduce((least, { startMs }) => Math.min(least, startMs), Infinity);
+  const seconds: (Calls[number][] | undefined)[] = [];
+  for (const each of calls)
+    (seconds[Math.floor((each.startMs - firstMs) / 1000)] ??= []).push(each);
+  return Array.from(seconds, (second) => second ?? []);
+}

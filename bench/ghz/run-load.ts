@@ -1,0 +1,86 @@
+import { existsSync, readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { call, type Connection } from "#server/cli/operator/connection.js";
+import {
+  TouchMode,
+  ValidateSessionRequest,
+  type ValidateSessionResponse,
+  ValidationOutcome,
+} from "@coatcheck/proto";
+
+import { checkOutcomes, checkStatuses, outcomeName, readCounts, sumCounts } from "./outcomes.js";
+import { type GhzReport, runGhz } from "./program.js";
+import { filesOf, type Site } from "./seed-load.js";
+import { partsOf } from "./workloads.js";
+
+/** Enough tokens to notice data that has expired, is used up or belongs to another authority. */
+const SAMPLE_TOKENS = 8;
+const WATCHERS_POLL_MS = 250;
+
+interface RunOptions {
+  /** Flags for each ghz. */
+  readonly flags?: readonly string[];
+  /** Every replica behind the target. @default the target is one replica */
+  readonly replicas?: readonly Connection[] | undefined;
+  /** True if others use the authority too. */
+  readonly isShared?: boolean;
+}
+
+/** Runs a seeded load and returns each part's report. Throws unless it had the effect it should. */
+export async function runLoad(
+  site: Site,
+  load: string,
+  { flags = [], replicas = [site.connection], isShared = false }: RunOptions = {},
+): Promise<(GhzReport & { readonly name: string })[]> {
+  const parts = partsOf(load);
+  for (const { name } of parts) await checkSample(site, filesOf(site, load, name).data);
+
+  const before = await readCounts(replicas);
+  const running = Promise.all(
+    parts.map(async (part) => ({
+      ...part,
+      ...(await runGhz(filesOf(site, load, part.name).config, flags)),
+    })),
+  );
+  // Open streams are no counter: their peak stands in for one.
+  let watchers = before["watchers"] ?? 0;
+  const hasStreams = parts.some(({ effect }) => "watchers" in effect);
+  while (hasStreams && (await Promise.race([running, sleep(WATCHERS_POLL_MS)])) === undefined) {
+    watchers = Math.max(watchers, (await readCounts(replicas))["watchers"] ?? 0);
+  }
+  const reports = await running;
+  const after = { ...(await readCounts(replicas)), watchers };
+
+  const effects = reports.flatMap(({ statuses, effect, status = "OK", isOverload = false }) => {
+    checkStatuses(statuses, status, isOverload);
+    return Object.entries(effect).map(
+      ([name, each]) => [name, each * (statuses[status] ?? 0)] as const,
+    );
+  });
+  const hasFailures = reports.some(({ statuses }) => Object.keys(statuses).length > 1);
+  checkOutcomes({ before, after, expected: sumCounts(effects), hasFailures, isShared });
+  return reports;
+}
+
+/** Asks about some tokens first: in the counters, the calls of others could hide a wrong run. */
+async function checkSample({ connection, tenantId }: Site, dataPath: string): Promise<void> {
+  if (!existsSync(dataPath)) throw new Error(`Cannot read ${dataPath}: seed this load first`);
+  const tokens = readFileSync(dataPath, "utf8").match(/(?<="token": ?")[^"]*/g) ?? [];
+  const validate = connection.sessions.validateSession.bind(connection.sessions);
+  const stride = Math.ceil(tokens.length / SAMPLE_TOKENS);
+  for (const token of tokens.filter((_token, index) => index % stride === 0)) {
+    const request = ValidateSessionRequest.create({ tenantId, token, touch: TouchMode.PEEK });
+    const { outcome, superseded }: ValidateSessionResponse = await call(
+      connection,
+      validate,
+      request,
+    );
+    if (outcome !== ValidationOutcome.VALID || superseded) {
+      const state = superseded ? "rotated" : outcomeName(outcome);
+      throw new Error(
+        `A token in ${dataPath} is ${state}, which ghz would count as [OK]: seed again`,
+      );
+    }
+  }
+}

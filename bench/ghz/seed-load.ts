@@ -1,0 +1,79 @@
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+import {
+  type Connection,
+  type ConnectionOptions,
+  readSecurity,
+} from "#server/cli/operator/connection.js";
+
+import { ROOT } from "../../test/support/child.js";
+import { createSessions, newSubjects, type Seeded } from "../core/seed.js";
+import { type Part, partsOf } from "./workloads.js";
+
+/** An authority under load, and the folder with the files for it. Paths are absolute. */
+export interface Site {
+  readonly options: ConnectionOptions;
+  readonly connection: Connection;
+  readonly tenantId: string;
+  readonly folder: string;
+}
+
+/** The files of a part of a load. */
+export function filesOf(
+  site: Site,
+  load: string,
+  part: string,
+): Record<"config" | "data" | "metadata", string> {
+  const stem = join(site.folder, load, part);
+  return { config: `${stem}.json`, data: `${stem}.data.json`, metadata: `${stem}.metadata.json` };
+}
+
+interface Seeding {
+  /** In place of each part's own number of subjects. */
+  readonly subjects?: number | undefined;
+  /** Sessions to use, in place of creating any. */
+  readonly sessions?: readonly Seeded[];
+}
+
+/** Creates the sessions of a load and writes its files. Returns the paths for `ghz --config`. */
+export async function seedLoad(site: Site, load: string, seeding: Seeding = {}): Promise<string[]> {
+  const { options, connection, tenantId } = site;
+  const paths: string[] = [];
+  for (const part of partsOf(load)) {
+    const sessions =
+      seeding.sessions ??
+      (await createSessions(connection, { tenantId, subjects: subjectsOf(part, seeding) }));
+    const files = filesOf(site, load, part.name);
+    // Tokens and the service key go in files: everybody can read a command line.
+    writePrivate(files.data, part.requests(tenantId, sessions));
+    writePrivate(files.metadata, connection.metadata.getMap());
+    writePrivate(files.config, {
+      ...part.config,
+      ...(part.isUsedUp === true && { total: sessions.length }),
+      host: options.target,
+      insecure: readSecurity(options) === "plaintext",
+      cacert: options.ca,
+      cert: options.cert,
+      key: options.key,
+      protoset: `${ROOT}proto/descriptors.binpb`,
+      "data-file": files.data,
+      "metadata-file": files.metadata,
+    });
+    paths.push(files.config);
+  }
+  return paths;
+}
+
+function subjectsOf(part: Part, seeding: Seeding): string[] {
+  if (part.subjects === 0) return [];
+  const subjects = newSubjects(seeding.subjects ?? part.config.total ?? part.subjects);
+  return Array.from({ length: part.sessionsEach ?? 1 }, () => subjects).flat();
+}
+
+function writePrivate(path: string, content: object): void {
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  // A file that is there already would keep its mode.
+  rmSync(path, { force: true });
+  writeFileSync(path, JSON.stringify(content, undefined, 1), { mode: 0o600, flag: "wx" });
+}

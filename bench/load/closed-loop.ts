@@ -1,0 +1,64 @@
+import { measure, type Throughput } from "../core/rounds.js";
+import { checkOutcomes, readCounts } from "../ghz/outcomes.js";
+import { LeanConnection } from "./lean-connection.js";
+import type { Requests } from "./requests.js";
+import type { Stage } from "./stage.js";
+
+/** Both as under ghz. */
+const CONNECTIONS_EACH = 4;
+const DEADLINE_MS = 20_000;
+
+interface ClosedLoop {
+  readonly requests: Requests;
+  readonly seconds: number;
+  /** @default 50 */
+  readonly concurrency?: number;
+}
+
+/**
+ * Keeps a number of calls under way, to the addresses in turn as a list target does, and counts
+ * their items. Throws if a call fails.
+ */
+export async function closedLoop(
+  addresses: readonly string[],
+  { requests, seconds, concurrency = 50 }: ClosedLoop,
+): Promise<{ count: number }> {
+  const connections = Array.from({ length: CONNECTIONS_EACH }, () => addresses)
+    .flat()
+    .map((address) => new LeanConnection(address, requests.path, DEADLINE_MS));
+  const endMs = performance.now() + seconds * 1000;
+  let calls = 0;
+  async function work(): Promise<void> {
+    do {
+      const connection = connections[calls++ % connections.length];
+      const isAnswered = await new Promise<boolean>((resolve) => {
+        if (connection?.call(requests.next(), resolve) !== true) resolve(false);
+      });
+      if (!isAnswered) throw new Error(`The run is no result: a call of ${requests.path} failed`);
+    } while (performance.now() < endMs);
+  }
+  try {
+    await Promise.all(Array.from({ length: concurrency }, work));
+    return { count: calls * requests.items };
+  } finally {
+    for (const connection of connections) connection.close();
+  }
+}
+
+/** Measures a closed loop on the replicas of one Redis. Throws unless every token was VALID. */
+export async function leanRound(
+  stages: readonly [Stage, ...Stage[]],
+  load: ClosedLoop,
+): Promise<Throughput & { count: number }> {
+  const replicas = stages.map(({ connection }) => connection);
+  const addresses = stages.map(({ address }) => address);
+  const processes = {
+    server: stages.map(({ child }) => child.pid),
+    Redis: stages[0].redis.pid,
+    generator: process.pid,
+  };
+  const before = await readCounts(replicas);
+  const round = await measure(processes, async () => await closedLoop(addresses, load));
+  checkOutcomes({ before, after: await readCounts(replicas), expected: { VALID: round.count } });
+  return round;
+}

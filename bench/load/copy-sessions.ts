@@ -1,0 +1,49 @@
+import { partitionOf } from "#server/session/partition.js";
+import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.js";
+import { createKeySpace } from "#server/store/redis/link/keys.js";
+
+import type { Bench } from "../core/scenario.js";
+import type { Seeded } from "../core/seed.js";
+import { seedHotSet, type Stage } from "./stage.js";
+
+/** KEYS: the original, then the beginnings of the keys of records and of indexes. ARGV: id, digest, … */
+const COPY = `
+local token, family, created = unpack(redis.call('HMGET', KEYS[1], 'token', 'family', 'created'))
+for at = 1, #ARGV, 2 do
+  local id, digest = ARGV[at], ARGV[at + 1]
+  local key, subject = KEYS[2] .. id, id:sub(3)
+  redis.call('COPY', KEYS[1], key)
+  redis.call('HSET', key, 'token', digest, 'subject', subject,
+    'family', (family:gsub(token:sub(1, 16), digest:sub(1, 16))))
+  redis.call('ZADD', KEYS[3] .. subject, created, id)
+end`;
+
+/** The sentence for the report of a scenario that uses copies. */
+export const COPIES_NOTE =
+  "1,000 sessions were created through the authority. The others are copies of these, made inside Redis, each with its own id, token, subject digest and index. They are not in the reaper's queue.";
+
+/** Seeds `count` sessions, a multiple of the hot set, far faster than creating them would. */
+export async function seedByCopying(bench: Bench, stage: Stage, count: number): Promise<Seeded[]> {
+  const originals = await seedHotSet(bench, stage);
+  const keys = createKeySpace("cc:");
+  const all = [...originals];
+  for (const original of originals) {
+    const partition = partitionOf(original.sessionId);
+    const secret = randomSecret();
+    const copies = Array.from({ length: count / originals.length - 1 }, () => {
+      const sessionId = mintSessionId(partition);
+      return { subject: original.subject, sessionId, token: formatToken(sessionId, secret) };
+    });
+    await stage.redis.admin.eval(
+      COPY,
+      3,
+      keys.session(partition, original.sessionId),
+      keys.session(partition, ""),
+      keys.index(partition, ""),
+      ...copies.flatMap(({ sessionId, token }) => [sessionId, tokenDigest(token)]),
+    );
+    all.push(...copies);
+    bench.progress(`seeding: ${10 * Math.floor((10 * all.length) / count)} %`);
+  }
+  return all;
+}

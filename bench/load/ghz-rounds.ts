@@ -1,0 +1,86 @@
+import { endedChildrenUs, type Processes } from "../core/cpu.js";
+import type { BenchRedis } from "../core/deployment.js";
+import { interleave, measure, type Throughput, throughputFigures } from "../core/rounds.js";
+import type { Bench, Figure } from "../core/scenario.js";
+import { latencyOf } from "../ghz/latencies.js";
+import { findGhz, type GhzReport } from "../ghz/program.js";
+import { runLoad } from "../ghz/run-load.js";
+import { seedLoad } from "../ghz/seed-load.js";
+import { roundSeconds, seedHotSet, type Stage, startStage } from "./stage.js";
+
+/** One round under ghz. */
+export interface GhzRound extends Throughput {
+  readonly p50: number;
+  readonly p99: number;
+}
+
+/** The flag that ends a round. A quick one counts calls: a busy machine may make none in time. */
+export function lengthFlags(bench: Bench, round: { isWarmUp: boolean }): string[] {
+  return bench.quick
+    ? ["--duration=0s", "--total=100"]
+    : [`--duration=${roundSeconds(bench, round)}s`];
+}
+
+/** Measures one run of ghz. Its own CPU time includes reading the data and writing the report. */
+export async function measureGhz(
+  processes: Processes,
+  run: () => Promise<GhzReport>,
+): Promise<GhzRound> {
+  findGhz();
+  const beforeUs = endedChildrenUs();
+  const { perSecond, cpuUs, count, calls } = await measure(processes, run);
+  const own =
+    beforeUs === undefined ? {} : { ghz: ((endedChildrenUs() ?? NaN) - beforeUs) / count };
+  return {
+    perSecond,
+    cpuUs: { ...cpuUs, ...own },
+    p50: latencyOf(calls, 50),
+    p99: latencyOf(calls, 99),
+  };
+}
+
+/** Measures one checked run of a seeded load that has one part. */
+export async function ghzRound(
+  stage: Stage,
+  load: string,
+  flags: readonly string[] = [],
+): Promise<GhzRound> {
+  return await measureGhz(stage.processes, async () => {
+    const [report] = await runLoad(stage, load, { flags });
+    if (report === undefined) throw new Error(`${load} has no part`);
+    return report;
+  });
+}
+
+/** The rate, the CPU times and the latencies of each side. */
+export function ghzFigures(sides: Readonly<Record<string, readonly GhzRound[]>>): Figure[] {
+  return Object.entries(sides).flatMap(([side, rounds]) => [
+    ...throughputFigures({ [side]: rounds }),
+    ...(["p50", "p99"] as const).map((p): Figure => {
+      return {
+        name: `${side}: ${p}`,
+        unit: "ms",
+        better: "lower",
+        samples: rounds.map((round) => round[p]),
+      };
+    }),
+  ]);
+}
+
+/** Runs `validate-hot` in nine rounds on replicas of one Redis that differ in their settings. */
+export async function compareReplicas<Name extends string>(
+  bench: Bench,
+  redis: BenchRedis,
+  stages: Readonly<Record<Name, Stage>>,
+): Promise<Record<Name, GhzRound[]>> {
+  // A replica that has created sessions has other compiled code, and would be no fair baseline.
+  const seeder = await startStage(bench, { name: "seeder", redis });
+  const sessions = await seedHotSet(bench, seeder);
+  await seeder.child.kill();
+  const sides = {} as Record<Name, (round: { isWarmUp: boolean }) => Promise<GhzRound>>;
+  for (const [name, stage] of Object.entries(stages) as [Name, Stage][]) {
+    await seedLoad(stage, "validate-hot", { sessions });
+    sides[name] = async (round) => await ghzRound(stage, "validate-hot", lengthFlags(bench, round));
+  }
+  return await interleave(bench, 9, sides);
+}

@@ -1,0 +1,48 @@
+import { randomUUID } from "node:crypto";
+import { connect } from "node:net";
+
+import { eventually } from "../../test/support/eventually.js";
+import type { BenchRedis } from "../core/deployment.js";
+
+/** A command as a client sent it. Each character of a word is one byte. */
+export interface Sent {
+  readonly words: readonly string[];
+  /** The commands that it ran, if it is a script. */
+  readonly inner: (readonly string[])[];
+}
+
+const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", a: "\x07", b: "\b" };
+
+/** Lists the commands that Redis gets during some work. ioredis's own MONITOR leaves bytes escaped. */
+export async function commandsDuring(
+  redis: BenchRedis,
+  work: () => Promise<unknown>,
+): Promise<Sent[]> {
+  const socket = connect(redis.port, "127.0.0.1").setEncoding("latin1");
+  let text = "";
+  socket.on("data", (chunk: string) => (text += chunk)).on("error", console.error);
+  try {
+    socket.write("MONITOR\r\n");
+    await eventually(() => text.startsWith("+OK"));
+    await work();
+    const marker = await redis.admin.echo(randomUUID());
+    await eventually(() => text.includes(marker));
+  } finally {
+    socket.destroy();
+  }
+  const sent: Sent[] = [];
+  for (const line of text.split("\r\n")) {
+    const words = (line.match(/"(?:[^"\\]|\\.)*"/g) ?? []).map(unquote);
+    if (/^\S+ \[\d+ lua\]/.test(line)) sent.at(-1)?.inner.push(words);
+    else sent.push({ words, inner: [] });
+  }
+  return sent;
+}
+
+function unquote(word: string): string {
+  return word
+    .slice(1, -1)
+    .replaceAll(/\\(x..|.)/g, (_escape, code: string) =>
+      code.length === 1 ? (ESCAPES[code] ?? code) : String.fromCharCode(Number(`0${code}`)),
+    );
+}

@@ -1,0 +1,55 @@
+import { startProcess } from "../../test/support/child.js";
+import type { BenchRedis } from "../core/deployment.js";
+import { measure, type Throughput } from "../core/rounds.js";
+import type { ScriptCall } from "./script-calls.js";
+
+/** Deep enough that Redis never waits for the generator. */
+const PIPELINED = ["-c", "4", "-P", "32"];
+
+/**
+ * Replays a call with redis-benchmark until about `tokens` were asked. Figures are for one token;
+ * `scriptUs` is by `INFO commandstats`. Throws if a call failed, or the answer is no longer VALID.
+ */
+export async function replay(
+  redis: BenchRedis,
+  { words, sessions }: ScriptCall,
+  tokens: number,
+): Promise<Throughput & { scriptUs: number }> {
+  if (/[\0\x80-\xff]/.test(words.join())) {
+    throw new Error(
+      "Cannot replay a binary argument: redis-benchmark takes them on its command line",
+    );
+  }
+  const [command = "", ...args] = words;
+  const calls = Math.ceil(tokens / sessions.length);
+  await redis.admin.config("RESETSTAT");
+  const round = await measure({ Redis: redis.pid }, async () => {
+    const child = startProcess("redis-benchmark", [
+      "-p",
+      `${redis.port}`,
+      "-n",
+      `${calls}`,
+      ...PIPELINED,
+      "-q",
+      ...words,
+    ]);
+    await child.exited;
+    const [, perSecond] = /(\S+) requests per second/.exec(child.stdout) ?? [];
+    if (perSecond === undefined)
+      throw new Error(`redis-benchmark, which comes with Redis, failed: ${child.stderr}`);
+    return { count: calls * sessions.length, seconds: calls / Number(perSecond) };
+  });
+  const stats = new RegExp(
+    `cmdstat_${command}:.*usec_per_call=([\\d.]+),rejected_calls=0,failed_calls=0`,
+    "i",
+  );
+  const [, us] = stats.exec(await redis.admin.info("commandstats")) ?? [];
+  // Only a VALID answer carries the session, and with it the subject.
+  const reply = String(await redis.admin.call(command, ...args));
+  if (us === undefined || !sessions.every(({ subject }) => reply.includes(subject))) {
+    throw new Error(
+      `The run is no result: the replayed ${command} did not answer with its sessions`,
+    );
+  }
+  return { ...round, scriptUs: Number(us) / sessions.length };
+}

@@ -1,0 +1,69 @@
+import {
+  BatchValidateSessionsRequest,
+  RevokeSessionRequest,
+  RevocationReason,
+  SessionServiceService,
+  ValidateSessionRequest,
+} from "@coatcheck/proto";
+
+import { type Seeded, TENANT } from "../core/seed.js";
+import { BATCH_ITEMS, inBatches } from "../ghz/workloads.js";
+
+/** Encoded requests of one method, for the lean generator. */
+export interface Requests {
+  readonly path: string;
+  /** The tokens in each. */
+  readonly items: number;
+  readonly next: () => Buffer;
+}
+
+const { validateSession, batchValidateSessions, revokeSession } = SessionServiceService;
+
+/** The plain validation of a session. */
+export function validationOf({ token }: Seeded): ValidateSessionRequest {
+  return ValidateSessionRequest.create({ tenantId: TENANT, token });
+}
+
+/** Validations of the sessions, drawn at random. */
+export function validateRequests(sessions: readonly Seeded[]): Requests {
+  const bodies = sessions.map((each) =>
+    framed(validateSession.requestSerialize(validationOf(each))),
+  );
+  return { path: validateSession.path, items: 1, next: atRandom(bodies) };
+}
+
+/** Batches of the sessions, drawn at random. */
+export function batchRequests(sessions: readonly Seeded[]): Requests {
+  const bodies = inBatches(sessions.map(validationOf)).map((items) =>
+    framed(batchValidateSessions.requestSerialize(BatchValidateSessionsRequest.create({ items }))),
+  );
+  return { path: batchValidateSessions.path, items: BATCH_ITEMS, next: atRandom(bodies) };
+}
+
+/** Revocations of the sessions, each once. */
+export function revokeRequests(sessions: readonly Seeded[]): Requests {
+  const left = [...sessions];
+  function next(): Buffer {
+    const session = left.pop();
+    if (session === undefined) throw new Error("No session is left to revoke");
+    const request = RevokeSessionRequest.create({
+      tenantId: TENANT,
+      target: { $case: "token", value: session.token },
+      reason: RevocationReason.USER_LOGOUT,
+    });
+    return framed(revokeSession.requestSerialize(request));
+  }
+  return { path: revokeSession.path, items: 1, next };
+}
+
+function atRandom(bodies: readonly Buffer[]): () => Buffer {
+  return () => bodies[Math.floor(Math.random() * bodies.length)] ?? Buffer.alloc(0);
+}
+
+/** Puts gRPC's prefix before a message: not compressed, and its length. */
+function framed(message: Buffer): Buffer {
+  const body = Buffer.allocUnsafe(5 + message.length);
+  body.writeUIntBE(message.length, 0, 5);
+  message.copy(body, 5);
+  return body;
+}

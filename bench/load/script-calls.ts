@@ -1,0 +1,94 @@
+import { hash } from "node:crypto";
+
+import { call } from "#server/cli/operator/connection.js";
+import { loadScript, SCRIPT_NAMES } from "#server/store/redis/link/scripts.js";
+import { BatchValidateSessionsRequest } from "@coatcheck/proto";
+
+import type { BenchRedis } from "../core/deployment.js";
+import type { Seeded } from "../core/seed.js";
+import { commandsDuring, type Sent } from "./monitor.js";
+import { validationOf } from "./requests.js";
+import type { Stage } from "./stage.js";
+
+/*
+ * Nothing here knows a script's name, arguments or reply: the calls are taken from a running
+ * authority, so the benchmark follows the store when that changes.
+ */
+
+/** A call of a script, and the sessions that it asks about. */
+export interface ScriptCall extends Sent {
+  readonly sessions: readonly Seeded[];
+}
+
+/** Validates one session alone, or several in a batch, and returns the first script call for it. */
+export async function captureValidation(
+  { connection, redis }: Stage,
+  asked: readonly Seeded[],
+): Promise<ScriptCall> {
+  const client = connection.sessions;
+  const items = asked.map(validationOf);
+  async function validate(): Promise<unknown> {
+    return items.length === 1 && items[0]
+      ? await call(connection, client.validateSession.bind(client), items[0])
+      : await call(
+          connection,
+          client.batchValidateSessions.bind(client),
+          BatchValidateSessionsRequest.create({ items }),
+        );
+  }
+  // The first call on a connection may carry the source.
+  await validate();
+  for (const sent of await commandsDuring(redis, validate)) {
+    const sessions = asked.filter(({ sessionId }) => sent.words.join().includes(sessionId));
+    if (sessions.length > 0) return { ...sent, sessions };
+  }
+  throw new Error("No command to Redis named the session that was validated");
+}
+
+/**
+ * Loads the baseline of a single validation: its first read of the record and its first of the head,
+ * word for word, and no decision. It returns the field that has the session's facts.
+ */
+export async function bareReadsOf(
+  { admin }: BenchRedis,
+  { inner, sessions }: ScriptCall,
+): Promise<ScriptCall> {
+  const { sessionId = "", subject = "" } = sessions[0] ?? {};
+  const record = inner.find(([, key]) => key?.includes(sessionId) === true);
+  const head = inner.find(([, key]) => key?.includes(sessionId) === false);
+  if (!record || !head) throw new Error("The validate script did not read a record and a head");
+  const values = [await admin.call(record[0] ?? "", ...record.slice(1))].flat();
+  const factsAt = values.findIndex((value) => String(value).includes(subject)) + 1;
+  const source = `#!lua flags=allow-oom
+    local record = ${inLua(record, "KEYS[1]")}
+    ${inLua(head, "KEYS[2]")}
+    return record[${factsAt}]`;
+  const sha = String(await admin.script("LOAD", source));
+  return {
+    words: ["evalsha", sha, "2", record[1] ?? "", head[1] ?? ""],
+    inner: [record, head],
+    sessions,
+  };
+}
+
+function inLua(words: readonly string[], key: string): string {
+  return `redis.call(${words
+    .map((word) => JSON.stringify(word))
+    .with(1, key)
+    .join(", ")})`;
+}
+
+/** Loads the unchanged source of a script as the body of a Redis Function, and returns the same call of that. */
+export async function asFunction({ admin }: BenchRedis, script: ScriptCall): Promise<ScriptCall> {
+  const [, sha, ...rest] = script.words;
+  const source = SCRIPT_NAMES.map((name) => loadScript(name)).find(
+    (text) => hash("sha1", text) === sha,
+  );
+  if (source === undefined) throw new Error("The validate script is none of the store's");
+  const library = `#!lua name=bench
+    redis.register_function{function_name='validate', flags={'allow-oom'}, callback=function(KEYS, ARGV)
+    ${source.replace(/^#!.*/, "")}
+    end}`;
+  await admin.call("FUNCTION", "LOAD", library);
+  return { ...script, words: ["fcall", "validate", ...rest] };
+}

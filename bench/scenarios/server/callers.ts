@@ -1,0 +1,54 @@
+import { callersSection, newServiceKey } from "../../../test/support/callers.js";
+import { TestCa } from "../../../test/support/certificates.js";
+import { rates, serverTimes } from "../../core/rounds.js";
+import type { Scenario } from "../../core/scenario.js";
+import { ratio } from "../../core/statistics.js";
+import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
+import { startStage } from "../../load/stage.js";
+
+export const scenario: Scenario = {
+  question: "What do configured callers with service keys cost a validation, and what does TLS?",
+  async run(bench) {
+    const open = await startStage(bench);
+    const { redis } = open;
+    const key = newServiceKey();
+    const others = Array.from({ length: 19 }, newServiceKey);
+    const config = callersSection(
+      [...others, key].map((each, at) => ({
+        name: `service-${at}`,
+        roles: ["validator", "auditor"],
+        tenants: "*",
+        key: each,
+      })),
+    );
+    const ca = new TestCa();
+    bench.defer(ca.remove.bind(ca));
+    const { certPath, keyPath } = ca.issue({ names: "DNS:localhost" });
+    const env = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
+    const keyed = await startStage(bench, { name: "keys", redis, config });
+    const secured = await startStage(bench, { name: "tls", redis, config, env, ca: ca.path });
+    for (const { connection } of [keyed, secured])
+      connection.metadata.set("authorization", `Bearer ${key}`);
+
+    const rounds = await compareReplicas(bench, redis, {
+      keys: keyed,
+      without: open,
+      "keys and TLS": secured,
+    });
+    return {
+      figures: [
+        ratio(
+          "validate with callers and service keys / without",
+          rates(rounds, "keys", "without"),
+          { row: "h", atLeast: 0.9 },
+        ),
+        ratio("CPU of the server with keys / without", serverTimes(rounds, "keys", "without")),
+        ratio("validate with keys and TLS / without", rates(rounds, "keys and TLS", "without")),
+        ...ghzFigures(rounds),
+      ],
+      notes: [
+        `Under ghz, as the last of ${others.length + 1} callers, with the limits that callers switch on.`,
+      ],
+    };
+  },
+};
