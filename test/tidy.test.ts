@@ -135,7 +135,7 @@ describe("the tests", () => {
     const lost = filesUnder("test/mutants", ".json")
       .flatMap(({ text }) => JSON.parse(text) as { name: string; file: string; find: string }[])
       .filter(({ file, find }) => {
-        const source = [...PRODUCT, ...LUA, ...TESTS].find(({ path }) => path === file);
+        const source = EVERYTHING.find(({ path }) => path === file);
         return source?.text.split(find).length !== 2;
       });
 

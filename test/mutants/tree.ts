@@ -14,7 +14,7 @@ import { ROOT } from "../support/child.js";
 import type { Mutant } from "./mutant.js";
 
 const WORKSPACES = ["proto", "client", "server"];
-const COPIED = [...WORKSPACES, "demo", "scripts", "test", "package.json", "tsconfig.json"];
+const COPIED = [...WORKSPACES, "bench", "demo", "scripts", "test", "package.json", "tsconfig.json"];
 /** The modules and caches that each copy has for itself. */
 const UNSHARED = new Set(["@coatcheck", ".vite", ".vite-temp", ".experimental-vitest-cache"]);
 

@@ -17,6 +17,8 @@ const LOADS = [0.1, 0.25, 0.5, 0.75, 1, 1.5, 3];
 const DEADLINE_MS = 1_000;
 /** With 256 streams each, twice what `calls_in_flight_max` lets in. */
 const CONNECTIONS = 32;
+/** Here HTTP/2 keeps the surplus in the client, and the server never sees it. */
+const NARROW = "3 × on one connection";
 const REVOCATIONS_PER_SECOND = 50;
 const ROUNDS = 3;
 const SHIPPED_LIMITS = { store_wait_max: undefined, event_loop_delay_max: undefined };
@@ -47,31 +49,28 @@ export const scenario: Scenario = {
         await leanRound([stage], { requests, seconds: roundSeconds(bench, round) }),
     });
     const capacity = rateOf("capacity", closed.capacity);
-    const loads = bench.quick ? [0.5, 3] : LOADS;
-    function side(load: number) {
+    const loads = bench.quick ? [3] : LOADS;
+    function side(load: number, connections = CONNECTIONS) {
       // Queues need some seconds to fill.
-      const seconds = load < 1 ? 2 : 5;
+      const fullSeconds = load < 1 ? 2 : 4;
       const perSecond = load * median(capacity.samples);
-      return async ({ isWarmUp }: { isWarmUp: boolean }) =>
-        await runStep(stage, {
-          requests,
-          perSecond,
-          seconds: bench.quick || isWarmUp ? 0.3 : seconds,
-        });
+      return async ({ isWarmUp }: { isWarmUp: boolean }) => {
+        const seconds = bench.quick || isWarmUp ? 0.3 : fullSeconds;
+        return await runStep(stage, { requests, perSecond, seconds }, connections);
+      };
     }
-    const steps = await interleave(
-      bench,
-      ROUNDS,
-      Object.fromEntries(loads.map((load) => [`${load} ×`, side(load)])),
-    );
+    const steps = await interleave<string, Step>(bench, ROUNDS, {
+      [NARROW]: side(3, 1),
+      ...Object.fromEntries(loads.map((load) => [`${load} ×`, side(load)])),
+    });
 
-    function figure(load: number, quantity: Quantity): Figure {
-      const samples = (steps[`${load} ×`] ?? []).map((step) => step[quantity]);
-      return { name: `at ${load} ×: ${quantity}`, ...QUANTITIES[quantity], samples };
+    function figure(step: string, quantity: Quantity): Figure {
+      const samples = (steps[step] ?? []).map((round) => round[quantity]);
+      return { name: `at ${step}: ${quantity}`, ...QUANTITIES[quantity], samples };
     }
     function plot(title: string, y: Plot["y"], quantities: readonly Quantity[]): Plot {
       const points = quantities.flatMap((series) =>
-        loads.map((x) => ({ series, x, y: median(figure(x, series).samples) })),
+        loads.map((x) => ({ series, x, y: median(figure(`${x} ×`, series).samples) })),
       );
       return { title, x: { title: "offered load / capacity" }, y, points };
     }
@@ -79,12 +78,13 @@ export const scenario: Scenario = {
       figures: [
         ratio(
           "goodput at three times the capacity / capacity",
-          [figure(3, "goodput"), capacity],
+          [figure("3 ×", "goodput"), capacity],
           {},
         ),
+        ratio(`goodput at ${NARROW} / capacity`, [figure(NARROW, "goodput"), capacity], {}),
         ...throughputFigures(closed),
-        ...loads.flatMap((load) =>
-          (Object.keys(QUANTITIES) as Quantity[]).map((each) => figure(load, each)),
+        ...Object.keys(steps).flatMap((step) =>
+          (Object.keys(QUANTITIES) as Quantity[]).map((each) => figure(step, each)),
         ),
       ],
       plots: [
@@ -99,7 +99,11 @@ export const scenario: Scenario = {
   },
 };
 
-async function runStep(stage: Stage, load: Parameters<typeof openLoop>[1]): Promise<Step> {
+async function runStep(
+  stage: Stage,
+  load: Parameters<typeof openLoop>[1],
+  connections: number,
+): Promise<Step> {
   const { address, connection } = stage;
   const { seconds } = load;
   const doomed = Math.ceil(REVOCATIONS_PER_SECOND * seconds);
@@ -109,7 +113,7 @@ async function runStep(stage: Stage, load: Parameters<typeof openLoop>[1]): Prom
   );
   const before = await readCounts([connection]);
   const lines = Array.from(
-    { length: CONNECTIONS },
+    { length: connections },
     () => new LeanConnection(address, load.requests.path, DEADLINE_MS),
   );
   const revoker = new LeanConnection(address, requests.path, DEADLINE_MS);

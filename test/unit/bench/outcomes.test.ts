@@ -1,0 +1,81 @@
+import { createAuthority } from "#server/authority/create-authority.js";
+import { connect } from "#server/cli/operator/connection.js";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { seedSessions } from "../../../bench/core/seed.js";
+import { checkOutcomes, checkStatuses, readCounts } from "../../../bench/ghz/outcomes.js";
+import { closedLoop } from "../../../bench/load/closed-loop.js";
+import { validateRequests } from "../../../bench/load/requests.js";
+import { ROOT } from "../../support/child.js";
+
+function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () => void {
+  return () => {
+    checkOutcomes({
+      before: { VALID: 5, REVOKED: 1 },
+      after: {},
+      expected: { VALID: 10 },
+      ...observed,
+    });
+  };
+}
+
+describe("the outcome check of a load", () => {
+  it("wants the expected rise exactly, and no other", () => {
+    expect(checking({ after: { VALID: 15, REVOKED: 1 } })).not.toThrow();
+    expect(checking({ after: { VALID: 14 } })).toThrow("VALID rose by 9 instead of 10");
+    expect(checking({ after: { VALID: 16 } })).toThrow("VALID rose by 11");
+    expect(checking({ after: { VALID: 15, MALFORMED: 1 } })).toThrow("MALFORMED rose by 1");
+    expect(checking({ before: {} })).toThrow("VALID rose by 0");
+  });
+
+  it("allows for failed calls that were counted, but not for wrong tokens", () => {
+    expect(checking({ hasFailures: true, after: { VALID: 16 } })).not.toThrow();
+    expect(checking({ hasFailures: true, after: { VALID: 16, MALFORMED: 1 } })).toThrow(
+      "MALFORMED",
+    );
+  });
+
+  it("allows for the calls of others, but not for too few", () => {
+    expect(checking({ isShared: true, after: { VALID: 16, MALFORMED: 1 } })).not.toThrow();
+    expect(checking({ isShared: true, after: { VALID: 14 } })).toThrow("VALID");
+  });
+
+  it("takes failed calls only from an overload, and never a run without a success", () => {
+    const mixed = { OK: 9, Unavailable: 1 };
+
+    expect(() => {
+      checkStatuses(mixed, "OK", true);
+    }).not.toThrow();
+    expect(() => {
+      checkStatuses(mixed, "OK", false);
+    }).toThrow("Unavailable");
+    expect(() => {
+      checkStatuses({}, "OK", true);
+    }).toThrow("no result");
+  });
+
+  it("tells right tokens, malformed ones and failed calls apart on a real authority", async () => {
+    const authority = await createAuthority({
+      listen: { host: "127.0.0.1", port: 0 },
+      configurationPath: `${ROOT}test/support/patient.yaml`,
+    });
+    const connection = connect({ target: authority.address });
+    onTestFinished(async () => {
+      connection.close();
+      await authority.drain();
+    });
+    async function run(requests: ReturnType<typeof validateRequests>): Promise<void> {
+      const before = await readCounts([connection]);
+      const { count } = await closedLoop([authority.address], { requests, seconds: 0 });
+      checkOutcomes({ before, after: await readCounts([connection]), expected: { VALID: count } });
+    }
+    const sessions = await seedSessions(authority.address, 2);
+    const cut = sessions.map((each) => ({ ...each, token: each.token.slice(1) }));
+
+    await run(validateRequests(sessions));
+    await expect(run(validateRequests(cut))).rejects.toThrow("MALFORMED rose by 50 instead of 0");
+    await expect(run({ ...validateRequests(sessions), path: "/no/method" })).rejects.toThrow(
+      "/no/method failed",
+    );
+  });
+});

@@ -1,0 +1,93 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import type { Figure } from "../../../bench/core/scenario.js";
+import { compare } from "../../../bench/report/compare.js";
+import { formatVerdict } from "../../../bench/report/format.js";
+import { readResults, recordResult, type Result } from "../../../bench/report/results.js";
+
+const FIGURE: Figure = { name: "f", unit: "×", better: "higher", samples: [99, 100, 101] };
+
+function result(figure: Partial<Figure> = {}, rest: Partial<Result> = {}): Result {
+  const circumstances = { date: "2026-01-01", commit: "old", machine: "m", loadAverage: 0 };
+  return {
+    ...circumstances,
+    question: "?",
+    mode: "full",
+    seconds: 1,
+    figures: [{ ...FIGURE, ...figure }],
+    ...rest,
+  };
+}
+
+describe("the comparison of two results", () => {
+  it.each<[string, Partial<Figure>, string, number]>([
+    ["a ratio that fell", { samples: [79, 80, 81] }, "REGRESSION s: f: worse", 1],
+    ["one that rose", { samples: [119, 120, 121] }, "s: f: better", 0],
+    ["a cost that rose", { samples: [119, 120, 121], better: "lower" }, "worse", 1],
+    ["a small step", { samples: [94, 95, 96] }, "Figures compared", 0],
+    ["rounds that overlap", { samples: [79, 80, 100] }, "Figures compared", 0],
+    ["a single round", { samples: [50] }, "too few rounds", 0],
+    ["a ratio that is gone", { name: "other" }, "gone", 1],
+  ])("judges %s", (_title, figure, firstLine, count) => {
+    const { lines, regressions } = compare({ s: result() }, { s: result(figure) });
+
+    expect(lines[0]).toContain(firstLine);
+    expect(regressions).toBe(count);
+  });
+
+  it("lists an absolute rate that fell, and does not fail for it", () => {
+    const { lines, regressions } = compare(
+      { s: result({ unit: "/s" }) },
+      { s: result({ unit: "/s", samples: [1, 2, 3] }) },
+    );
+
+    expect(lines[0]).toContain("worse");
+    expect(regressions).toBe(0);
+  });
+
+  it("does not take the figures that a failed run kept for new ones", () => {
+    expect(compare({ s: result() }, { s: result({}, { failure: "no" }) }).regressions).toBe(1);
+  });
+
+  it("refuses to pass where it compared nothing", () => {
+    expect(() => compare({ s: result() }, {})).toThrow("no full run");
+    expect(() => compare({ s: result() }, { s: result({}, { mode: "quick" }) })).toThrow(
+      "no full run",
+    );
+  });
+});
+
+describe("recorded results", () => {
+  it("are updated one scenario at a time, and a failure loses nothing", () => {
+    const folder = mkdtempSync(join(tmpdir(), "coatcheck-results-"));
+    onTestFinished(() => {
+      rmSync(folder, { recursive: true });
+    });
+
+    recordResult(folder, "a", result());
+    recordResult(folder, "b", result({}, { failure: "at first" }));
+    recordResult(folder, "a", result({}, { commit: "new", figures: [], failure: "no" }));
+    recordResult(folder, "b", result({}, { commit: "new" }));
+
+    expect(readResults(folder)).toEqual({
+      a: result({}, { failure: "no" }),
+      b: result({}, { commit: "new" }),
+    });
+  });
+
+  it("reach a target by their median", () => {
+    const targets = [{ atLeast: 100 }, { atLeast: 101 }, { atMost: 100 }, { atMost: 99 }, {}];
+
+    expect(targets.map((target) => formatVerdict({ ...FIGURE, target }))).toEqual([
+      "≥ 100: reached",
+      "≥ 101: NOT REACHED",
+      "≤ 100: reached",
+      "≤ 99: NOT REACHED",
+      "",
+    ]);
+  });
+});
