@@ -72,11 +72,15 @@ export function checkOutcomes({
 }
 
 /** Throws unless some calls ended with the expected status and, but for an overload, all did. */
-export function checkStatuses(statuses: Counts, expected: string, isOverload: boolean): void {
+export function checkStatuses(
+  { statuses, errors = {} }: { readonly statuses: Counts; readonly errors?: Counts },
+  expected: string,
+  isOverload: boolean,
+): void {
   const hasOthers = Object.keys(statuses).some((status) => status !== expected);
   if (!(expected in statuses) || (hasOthers && !isOverload)) {
     throw new Error(
-      `The run is no result: calls should end with ${expected}, and ended with ${JSON.stringify(statuses)}`,
+      `The run is no result: calls should end with ${expected}, and ended with ${JSON.stringify(statuses)}\n${Object.keys(errors).slice(0, 5).join("\n")}`,
     );
   }
 }

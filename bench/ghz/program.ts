@@ -11,6 +11,8 @@ export interface GhzReport {
   readonly seconds: number;
   /** Calls by the name of their gRPC status, as Go spells it. */
   readonly statuses: Readonly<Record<string, number>>;
+  /** Failed calls by their message. */
+  readonly errors: Readonly<Record<string, number>>;
   /** The first million calls; ghz keeps no more. */
   readonly calls: readonly { startMs: number; latencyMs: number; isOk: boolean }[];
 }
@@ -20,6 +22,7 @@ interface GhzJson {
   count: number;
   total: number;
   statusCodeDistribution: Record<string, number>;
+  errorDistribution: Record<string, number>;
   details: { timestamp: string; latency: number; status: string }[] | null;
 }
 
@@ -56,6 +59,7 @@ export async function runGhz(configPath: string, flags: readonly string[]): Prom
     count: json.count,
     seconds: json.total / 1e9,
     statuses: json.statusCodeDistribution,
+    errors: json.errorDistribution,
     calls: (json.details ?? []).map(({ timestamp, latency, status }) => ({
       startMs: Date.parse(timestamp) - latency / 1e6,
       latencyMs: latency / 1e6,

@@ -52,12 +52,14 @@ export async function runLoad(
   const reports = await running;
   const after = { ...(await readCounts(replicas)), watchers };
 
-  const effects = reports.flatMap(({ statuses, effect, status = "OK", isOverload = false }) => {
-    checkStatuses(statuses, status, isOverload);
-    return Object.entries(effect).map(
-      ([name, each]) => [name, each * (statuses[status] ?? 0)] as const,
-    );
-  });
+  const effects = reports.flatMap(
+    ({ statuses, errors, effect, status = "OK", isOverload = false }) => {
+      checkStatuses({ statuses, errors }, status, isOverload);
+      return Object.entries(effect).map(
+        ([name, each]) => [name, each * (statuses[status] ?? 0)] as const,
+      );
+    },
+  );
   const hasFailures = reports.some(({ statuses }) => Object.keys(statuses).length > 1);
   checkOutcomes({ before, after, expected: sumCounts(effects), hasFailures, isShared });
   return reports;

@@ -48,7 +48,7 @@ function rateChart(rates: readonly Figure[]): Chart {
   const x = {
     type: "quantitative",
     title: "a second",
-    axis: { format: "~s", tickCount: 6 },
+    axis: { tickCount: 6 },
   } as const;
   return {
     title: "Rate: median, least and most",

@@ -5,13 +5,17 @@ import { bySecond, latencyOf } from "../../ghz/latencies.js";
 import { readCounts } from "../../ghz/outcomes.js";
 import { runLoad } from "../../ghz/run-load.js";
 import { seedLoad } from "../../ghz/seed-load.js";
+import { lengthFlags } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/stage.js";
 import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
   question: "What do the kit's longer loads show: open streams, mixed calls, and rising steps?",
   async run(bench) {
-    const stage = await startStage(bench);
+    // A stream has a sixth of the bound to open, which a busy machine may miss.
+    const stage = await startStage(bench, {
+      env: bench.quick ? { COATCHECK_MAX_STALENESS: "30000" } : {},
+    });
     async function run(load: string, flags: readonly string[]) {
       bench.progress(load);
       await seedLoad(stage, load, { subjects: bench.quick ? 20 : undefined });
@@ -26,6 +30,7 @@ export const scenario: Scenario = {
     }
     const few = ["--duration=0s", "--total=20", "--concurrency=20", "--timeout=5s"];
     const watch = await run("watch", bench.quick ? few : []);
+    await run("validate-hot", lengthFlags(bench, { isWarmUp: true }));
     const mixed = await run("mixed", bench.quick ? few : []);
     const stepped = await run(
       "stepped",

@@ -46,7 +46,11 @@ export const scenario: Scenario = {
     const requests = validateRequests(await seedHotSet(bench, stage));
     const closed = await interleave(bench, ROUNDS, {
       capacity: async (round) =>
-        await leanRound([stage], { requests, seconds: roundSeconds(bench, round) }),
+        await leanRound([stage], {
+          requests,
+          concurrency: 256,
+          seconds: roundSeconds(bench, round),
+        }),
     });
     const capacity = rateOf("capacity", closed.capacity);
     const loads = bench.quick ? [3] : LOADS;
@@ -92,7 +96,7 @@ export const scenario: Scenario = {
         plot("Goodput against load", { title: "calls/s" }, ["goodput", "late", "failed", "unsent"]),
       ],
       notes: [
-        `The capacity is the rate at 50 calls at a time. The lean generator then offers validations at fixed rates on ${CONNECTIONS} connections, and ${REVOCATIONS_PER_SECOND} revocations a second on another, under the shipped limits. It neither retries nor cancels.`,
+        `The capacity is the rate at 256 calls at a time. The lean generator then offers validations at fixed rates on ${CONNECTIONS} connections, and ${REVOCATIONS_PER_SECOND} revocations a second on another, under the shipped limits. It neither retries nor cancels.`,
         `Goodput is answers within ${DEADLINE_MS} ms of when the call was due. A call is unsent if all 256 streams of its connection were taken. Rates are of the calls that ended in the last two thirds of a step. Latencies are of all calls sent, failed ones too.`,
       ],
     };

@@ -40,7 +40,7 @@ export const scenario: Scenario = {
       echo: async (round) =>
         await measureGhz({ server: echo.pid }, async () => {
           const report = await runGhz(config, [...lengthFlags(bench, round), echoAddress]);
-          checkStatuses(report.statuses, "OK", false);
+          checkStatuses(report, "OK", false);
           return report;
         }),
     });

@@ -41,7 +41,7 @@ describe("the outcome check of a load", () => {
   });
 
   it("takes failed calls only from an overload, and never a run without a success", () => {
-    const mixed = { OK: 9, Unavailable: 1 };
+    const mixed = { statuses: { OK: 9, Unavailable: 1 } };
 
     expect(() => {
       checkStatuses(mixed, "OK", true);
@@ -50,7 +50,7 @@ describe("the outcome check of a load", () => {
       checkStatuses(mixed, "OK", false);
     }).toThrow("Unavailable");
     expect(() => {
-      checkStatuses({}, "OK", true);
+      checkStatuses({ statuses: {} }, "OK", true);
     }).toThrow("no result");
   });
 
