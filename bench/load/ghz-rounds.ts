@@ -9,7 +9,7 @@ import { seedLoad } from "../ghz/seed-load.js";
 import { roundSeconds, seedHotSet, type Stage, startStage } from "./stage.js";
 
 /** One round under ghz. */
-export interface GhzRound extends Throughput {
+interface GhzRound extends Throughput {
   readonly p50: number;
   readonly p99: number;
 }

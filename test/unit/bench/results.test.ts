@@ -32,7 +32,7 @@ describe("the comparison of two results", () => {
     ["rounds that overlap", { samples: [79, 80, 100] }, "Figures compared", 0],
     ["a single round", { samples: [50] }, "too few rounds", 0],
     ["a ratio that is gone", { name: "other" }, "gone", 1],
-  ])("judges %s", (_title, figure, firstLine, count) => {
+  ])("judges %s", (...[, figure, firstLine, count]) => {
     const { lines, regressions } = compare({ s: result() }, { s: result(figure) });
 
     expect(lines[0]).toContain(firstLine);
