@@ -1,0 +1,67 @@
+import { randomBytes } from "node:crypto";
+
+import { call, connect, type Connection } from "#server/cli/operator/connection.js";
+import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
+
+/** The tenant of seeded sessions. */
+export const TENANT = "bench";
+
+/** A session as its owner knows it. */
+export interface Seeded {
+  readonly token: string;
+  readonly sessionId: string;
+  readonly subject: string;
+}
+
+/** The facts of each seeded session, as protobuf's JSON has them. */
+export const SESSION_FACTS = {
+  clientId: "web",
+  device: { id: "phone" },
+  attributes: { locale: "en" },
+};
+
+const CREATIONS_AT_ONCE = 32;
+
+/** Makes names of subjects that have no session yet. */
+export function newSubjects(count: number): string[] {
+  const run = randomBytes(4).toString("hex");
+  return Array.from(
+    { length: count },
+    (_none, index) => `${run}-${String(index).padStart(6, "0")}`,
+  );
+}
+
+/** Creates sessions through an authority on loopback, each of a new subject. */
+export async function seedSessions(address: string, count: number): Promise<Seeded[]> {
+  const connection = connect({ target: address });
+  try {
+    return await createSessions(connection, { tenantId: TENANT, subjects: newSubjects(count) });
+  } finally {
+    connection.close();
+  }
+}
+
+/** Creates a session for each entry of `subjects`. It waits where a rate limit asks it to. */
+export async function createSessions(
+  connection: Connection,
+  { tenantId, subjects }: { readonly tenantId: string; readonly subjects: readonly string[] },
+): Promise<Seeded[]> {
+  const create = connection.sessions.createSession.bind(connection.sessions);
+  const attributes = new Map(Object.entries(SESSION_FACTS.attributes));
+  const waiting = subjects.values();
+  const seeded: Seeded[] = [];
+  async function work(): Promise<void> {
+    for (const subject of waiting) {
+      const request = CreateSessionRequest.create({
+        ...SESSION_FACTS,
+        attributes,
+        tenantId,
+        subject,
+      });
+      const { token, session }: CreateSessionResponse = await call(connection, create, request);
+      seeded.push({ token, sessionId: session?.sessionId ?? "", subject });
+    }
+  }
+  await Promise.all(Array.from({ length: CREATIONS_AT_ONCE }, work));
+  return seeded;
+}
