@@ -1,5 +1,5 @@
 import { startKeyedAuthority } from "../test/support/keyed-authority.js";
-import { attributesOf, type OwnRedis, printRow, withOwnRedis } from "./lib/own-redis.js";
+import { attributesOf, DEVICE, type OwnRedis, printRow, withOwnRedis } from "./lib/own-redis.js";
 
 /*
  * Measures the memory that a session takes in Redis, by MEMORY USAGE of its record, of its
@@ -7,12 +7,6 @@ import { attributesOf, type OwnRedis, printRow, withOwnRedis } from "./lib/own-r
  */
 
 const SESSIONS = 320;
-const DEVICE = {
-  id: "4f6c2a0e-8d1b-4c57-9e3a-7b5d1f0c9a21",
-  name: "",
-  ipAddress: "192.0.2.7",
-  userAgent: "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0",
-};
 
 interface Case {
   readonly name: string;

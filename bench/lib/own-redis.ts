@@ -33,6 +33,14 @@ export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
 }
 
+/** A device as a browser shows it. */
+export const DEVICE = {
+  id: "4f6c2a0e-8d1b-4c57-9e3a-7b5d1f0c9a21",
+  name: "",
+  ipAddress: "192.0.2.7",
+  userAgent: "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0",
+};
+
 /** Attributes of so many bytes, keys and values together, in four entries. */
 export function attributesOf(bytes: number, letter = "x"): Map<string, string> {
   const keys = bytes === 0 ? [] : ["ui_state/a", "ui_state/b", "ui_state/c", "ui_state/d"];

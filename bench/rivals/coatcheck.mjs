@@ -4,7 +4,7 @@ import { createSessionClient, SessionAuthorityError } from "@coatcheck/client";
 import cookieParser from "cookie-parser";
 import express from "express";
 
-import { serve, storeUrl, work } from "./serve.mjs";
+import { serve, storeUrl, variant, work } from "./serve.mjs";
 
 /* Coatcheck, set up as in client/README.md. Its store is an authority in front of the same Redis. */
 
@@ -51,5 +51,5 @@ app.post("/logout", async (request, response) => {
   response.clearCookie("session").sendStatus(204);
 });
 
-await sessions.ready();
+if (variant !== "unconnected") await sessions.ready();
 serve(app);

@@ -1,0 +1,46 @@
+// One service whose cache is empty: the time that it takes to fill it, and the memory.
+
+import assert from "node:assert/strict";
+
+import { heapBytes } from "../../../test/support/heap-bytes.js";
+import { seedSessions } from "../../core/seed.js";
+import { inLanes } from "../load.js";
+import { accepts, fill, openSdk } from "../sdk.js";
+import { answerCalls } from "./answer-calls.js";
+
+const [address = "", size] = process.argv.slice(2);
+const sessions = await seedSessions(address, Number(size));
+let sdk = await openSdk(address);
+
+const calls = {
+  /** Replaces the SDK by a new one, which is connected and has nothing cached. */
+  async renew(batching: boolean) {
+    await sdk.close();
+    sdk = await openSdk(address, { batching });
+    await sdk.list("nobody");
+  },
+  /** Validates `count` sessions, each once, `width` at a time. */
+  async validate(load: { count: number; width: number }) {
+    await inLanes(load, async (index) => {
+      const session = sessions[index];
+      assert(session && accepts(await sdk.validate(session.token), session), "A wrong answer");
+    });
+    assert(sdk.status().counters.hits === 0, "The cache was not cold");
+    return load;
+  },
+  /** Returns the heap bytes of an entry, and of the session in it, which callers are handed. */
+  async weigh() {
+    const empty = await heapBytes();
+    await fill(sdk, sessions);
+    const kept = sessions.map(({ token }) => {
+      const answer = sdk.peek(token);
+      return answer?.kind === "valid" && answer.session;
+    });
+    const full = await heapBytes();
+    await calls.renew(true);
+    const left = await heapBytes();
+    return { entry: (full - empty) / kept.length, session: (left - empty) / kept.length };
+  },
+};
+export type ColdSdk = typeof calls;
+answerCalls(calls);

@@ -1,0 +1,15 @@
+// Loaded before a compiled entry, for `readMemory`: on SIGUSR2 it collects garbage and prints bytes.
+
+import { setImmediate as nextTurn } from "node:timers/promises";
+
+let prints = 0;
+
+process.on("SIGUSR2", async () => {
+  // Objects that end with a turn of the event loop, such as closed streams, free more in the next.
+  for (let round = 0; round < 3; round += 1) {
+    globalThis.gc();
+    await nextTurn();
+  }
+  const { heapUsed, external, rss } = process.memoryUsage();
+  console.log(`memory ${prints++}: ${heapUsed + external} ${rss}`);
+});

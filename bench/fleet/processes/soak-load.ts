@@ -1,0 +1,49 @@
+// One service under a fixed load. A wrong answer ends the process.
+
+import assert from "node:assert/strict";
+
+import { eventually } from "../../../test/support/eventually.js";
+import { seedSessions } from "../../core/seed.js";
+import { paced } from "../load.js";
+import { accepts, openSdk } from "../sdk.js";
+import { answerCalls } from "./answer-calls.js";
+
+const [address = ""] = process.argv.slice(2);
+const residents = await seedSessions(address, 100);
+// Tables this small are full before the warm-up ends, so what grows after it is a leak.
+const writer = await openSdk(address, { cacheEntriesMax: 500 });
+const reader = await openSdk(address, { cacheEntriesMax: 500 });
+const counts = { lives: 0, validations: 0, watchers: 0 };
+
+async function live(index: number): Promise<void> {
+  const { token } = await writer.create({ subject: `visitor-${index}` });
+  assert.equal((await reader.validate(token)).kind, "valid");
+  const rotated = await writer.rotate(token, { trigger: "privilege-change" });
+  assert(rotated.kind === "rotated");
+  assert.equal((await reader.validate(rotated.token)).kind, "valid");
+  await writer.revoke({ token: rotated.token });
+  await eventually(async () => (await reader.validate(rotated.token)).kind === "invalid");
+  counts.lives += 1;
+}
+
+async function validateResidents(): Promise<void> {
+  for (const each of residents) assert(accepts(await reader.validate(each.token), each));
+  counts.validations += residents.length;
+}
+
+async function comeAndGo(): Promise<void> {
+  const sdk = await openSdk(address);
+  await new Promise((resolve) => sdk.onRevoked(resolve));
+  await sdk.close();
+  counts.watchers += 1;
+}
+
+const calls = { counts: () => counts };
+export type SoakLoad = typeof calls;
+answerCalls(calls);
+
+await Promise.all([
+  paced({ count: Infinity, perSecond: 20 }, live),
+  paced({ count: Infinity, perSecond: 10 }, validateResidents),
+  paced({ count: Infinity, perSecond: 2 }, comeAndGo),
+]);

@@ -1,0 +1,43 @@
+import type { Child } from "../../test/support/child.js";
+import { startBuilt } from "../core/built.js";
+import type { Bench } from "../core/scenario.js";
+import type { Answer, Calls } from "./processes/answer-calls.js";
+
+/** The longest that a call may take, in ms: a process that hangs fails the run. */
+const CALL_MS_MAX = 300_000;
+
+/** A process of the folder `processes`. It takes one call at a time. */
+export interface Remote<Offered extends Calls> {
+  readonly child: Child;
+  call<Name extends keyof Offered & string>(
+    name: Name,
+    ...args: Parameters<Offered[Name]>
+  ): Promise<Awaited<ReturnType<Offered[Name]>>>;
+}
+
+/** Starts one, which ends with the scenario at the latest. Its calls reject if it ends. */
+export async function startRemote<Offered extends Calls>(
+  bench: Bench,
+  file: string,
+  options: { readonly args?: readonly string[]; readonly nodeArgs?: readonly string[] } = {},
+): Promise<Remote<Offered>> {
+  let settle: ((answer: Answer) => void) | undefined;
+  const child = startBuilt(bench, `bench/fleet/processes/${file}.ts`, {
+    ...options,
+    onMessage: (answer) => settle?.(answer as Answer),
+  });
+  const ended = child.exited.then(() => ({ error: `it has ended\n${child.stderr}` }));
+  await child.waitForLine(/^takes calls$/);
+  return {
+    child,
+    async call(name, ...args): Promise<never> {
+      const answered = new Promise<Answer>((resolve) => (settle = resolve));
+      const timer = setTimeout(() => settle?.({ error: "no answer" }), CALL_MS_MAX);
+      child.send({ name, args });
+      const answer = await Promise.race([answered, ended]);
+      clearTimeout(timer);
+      if ("error" in answer) throw new Error(`${name} of ${file} failed: ${answer.error}`);
+      return answer.value as never;
+    },
+  };
+}

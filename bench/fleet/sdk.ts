@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+
+import type { SessionClient, SessionClientOptions, Validation } from "@coatcheck/client";
+
+import { createService } from "../../test/support/services.js";
+import { type Seeded, TENANT } from "../core/seed.js";
+import { inLanes } from "./load.js";
+
+/** The longest bound L, for replicas whose Syncs are not the subject: no stall ends a lease. */
+export const LONGEST_BOUND = { COATCHECK_MAX_STALENESS: "60000" };
+
+/** Opens an SDK with patience for a busy machine, and waits until its memory may answer. */
+export async function openSdk(
+  address: string,
+  options: Partial<SessionClientOptions> = {},
+): Promise<SessionClient> {
+  const sdk = createService(address, { tenantId: TENANT, deadlineMs: 30_000, ...options });
+  await sdk.ready();
+  return sdk;
+}
+
+/** True if the answer is "valid", of this very session. */
+export function accepts(answer: Validation | undefined, { subject }: Seeded): boolean {
+  return answer?.kind === "valid" && answer.session.subject === subject;
+}
+
+/** Brings sessions into an SDK's memory. Throws unless it answers for each from there. */
+export async function fill(sdk: SessionClient, sessions: readonly Seeded[]): Promise<void> {
+  await inLanes({ count: sessions.length, width: 256 }, (i) => sdk.validate(sessions[i]?.token));
+  const missing = sessions.filter((session) => !accepts(sdk.peek(session.token), session));
+  assert(missing.length === 0, `${missing.length} of ${sessions.length} sessions were not cached`);
+}

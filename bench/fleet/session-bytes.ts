@@ -1,0 +1,61 @@
+import assert from "node:assert/strict";
+
+import type { CreateOptions } from "@coatcheck/client";
+import type { Redis } from "ioredis";
+
+import { startAuthority, startRedis } from "../core/deployment.js";
+import type { Bench } from "../core/scenario.js";
+import { inLanes } from "./load.js";
+import { LONGEST_BOUND, openSdk } from "./sdk.js";
+
+/** The bytes of Redis for each session. */
+export interface SessionBytes {
+  /** The growth of `used_memory`: every record, and the tables of keys. */
+  readonly all: number;
+  /** The part of it that is the audit trail, which has a bound of its own, by MEMORY USAGE. */
+  readonly audit: number;
+}
+
+/**
+ * Creates sessions with an SDK, each of a subject of its own, in a deployment that does nothing
+ * else. Returns the function that weighs them, which throws unless all are still there.
+ */
+export async function storeSessions(
+  bench: Bench,
+  count: number,
+  facts: Pick<CreateOptions, "device" | "attributes">,
+): Promise<() => Promise<SessionBytes>> {
+  // The slow log would keep the arguments of scripts on a busy machine.
+  const redis = await startRedis(bench, { "slowlog-max-len": "0", "latency-tracking": "no" });
+  const { admin } = redis;
+  const { address } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+  const sdk = await openSdk(address);
+  bench.defer(() => sdk.close());
+  // The first loads the script.
+  await sdk.create({ subject: "first" });
+  const empty = await usedBytes(admin);
+  await inLanes({ count, width: 32 }, (index) =>
+    sdk.create({ subject: `user-${index}`, clientId: "web", ...facts }),
+  );
+  return async () => {
+    // A scan also removes the keys that have expired, which Redis does by itself only by and by.
+    assert.equal((await scan(admin, "*}:s:*")).length, count + 1, "Sessions are missing");
+    await scan(admin, "*");
+    let audit = 0;
+    for (const key of await scan(admin, "*}:a:*")) {
+      audit += (await admin.memory("USAGE", key, "SAMPLES", 0)) ?? 0;
+    }
+    return { all: ((await usedBytes(admin)) - empty) / count, audit: audit / count };
+  };
+}
+
+async function scan(admin: Redis, match: string): Promise<string[]> {
+  const pages = (await admin.scanStream({ match, count: 1_000 }).toArray()) as string[][];
+  return [...new Set(pages.flat())];
+}
+
+async function usedBytes(admin: Redis): Promise<number> {
+  const info = await admin.info("memory");
+  const buffers = Number(/^mem_clients_normal:(\d+)/m.exec(info)?.[1]);
+  return Number(/^used_memory:(\d+)/m.exec(info)?.[1]) - buffers;
+}

@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { startProcess } from "../../test/support/child.js";
+import type { Bench } from "../core/scenario.js";
+
+interface Requests {
+  readonly method: "GET" | "POST";
+  readonly url: string;
+  /** Sent in turn. */
+  readonly cookies: readonly string[];
+}
+
+/** Sends requests over 50 connections for 2 s. Throws if any failed or had a status from 400 on. */
+export async function runWrk(
+  bench: Bench,
+  { method, url, cookies }: Requests,
+): Promise<{ count: number; seconds: number }> {
+  const file = join(bench.folder, "cookies.txt");
+  writeFileSync(file, `${cookies.join("\n")}\n`);
+  const load = ["-t1", "--timeout=30s", ...(bench.quick ? ["-c4", "-d1s"] : ["-c50", "-d2s"])];
+  const wrk = startProcess("wrk", [...load, "-s", "bench/fleet/wrk.lua", url, "--", method, file]);
+  const { code } = await wrk.exited;
+  assert(code !== 127, "This scenario needs wrk: apt install wrk, or brew install wrk");
+  const [line] = await wrk.waitForLine(/^\{.*/);
+  const done = JSON.parse(line) as { count: number; seconds: number; failed: number };
+  assert(done.count > 0 && done.failed === 0, `${done.failed} of ${done.count} failed at ${url}`);
+  return done;
+}

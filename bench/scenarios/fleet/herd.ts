@@ -1,0 +1,61 @@
+import assert from "node:assert/strict";
+
+import { sharedMs } from "../../../test/crowd/services.js";
+import { startAuthority, startRedis } from "../../core/deployment.js";
+import { cpuOf, measure } from "../../core/rounds.js";
+import type { Scenario } from "../../core/scenario.js";
+import { seedSessions } from "../../core/seed.js";
+import { cost } from "../../fleet/figures.js";
+import type { Watchers } from "../../fleet/processes/watchers.js";
+import { startRemote } from "../../fleet/remote.js";
+import { LONGEST_BOUND } from "../../fleet/sdk.js";
+import { openApi } from "../../fleet/start-bare.js";
+import { revoke } from "../../fleet/streams.js";
+
+export const scenario: Scenario = {
+  question: "How long until 2,000 SDKs that reconnect at the same instant have caught up?",
+  async run(bench) {
+    const [count, herds] = bench.quick ? [30, 1] : [2_000, 3];
+    const redis = await startRedis(bench);
+    let replica = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+    const { address, port } = replica;
+    const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
+    await sdks.call("growTo", count);
+    const rounds = [];
+    for (const session of await seedSessions(address, herds)) {
+      bench.progress(`herd ${rounds.length + 1} of ${herds}`);
+      await sdks.call("hold", [session]);
+      await sdks.call("expect", [session]);
+      const before = await sdks.call("counters");
+      sdks.child.pause();
+      await replica.child.kill();
+      replica = await startAuthority(bench, redis, { env: LONGEST_BOUND, port });
+      await revoke(openApi(bench, address), session);
+      const processes = { server: replica.child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
+      rounds.push(
+        await measure(processes, async () => {
+          const startMs = sharedMs();
+          sdks.child.resume();
+          await sdks.call("arrivals");
+          await sdks.call("steady");
+          return { count, ms: sharedMs() - startMs };
+        }),
+      );
+      const after = await sdks.call("counters");
+      assert(after.streamsOpened - before.streamsOpened >= count, "Not every SDK reconnected");
+      assert.equal(after.resets, before.resets, "An SDK lost its place in the log");
+    }
+    return {
+      figures: [
+        cost("until all have caught up", "ms", rounds.map(({ ms }) => ms)),
+        cpuOf("reconnection", rounds, "server"),
+        cpuOf("reconnection", rounds, "Redis"),
+        cpuOf("reconnection", rounds, "SDKs"),
+      ],
+      notes: [
+        `The one process of ${count} SDKs is stopped, their replica is killed and replaced, a session is revoked, and the process goes on. L is 60 s.`,
+        "At the end each had a new stream and a valid lease, had heard of that revocation once, and had no reset.",
+      ],
+    };
+  },
+};

@@ -1,0 +1,61 @@
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { startAuthority, startRedis } from "../../core/deployment.js";
+import { interleave, measure, throughputFigures } from "../../core/rounds.js";
+import type { Scenario } from "../../core/scenario.js";
+import { cost } from "../../fleet/figures.js";
+import { MEMORY_FLAGS, readMemory } from "../../fleet/memory.js";
+import type { Watchers } from "../../fleet/processes/watchers.js";
+import { startRemote } from "../../fleet/remote.js";
+
+/** The bound L in ms. At the default of 3 s, 2,000 SDKs would be more than their one process can run. */
+const BOUND_MS = 10_000;
+
+export const scenario: Scenario = {
+  question: "What do 2,000 SDKs cost a replica and Redis while nothing happens?",
+  async run(bench) {
+    const redis = await startRedis(bench);
+    const boundMs = bench.quick ? 3_000 : BOUND_MS;
+    const { address, child } = await startAuthority(bench, redis, {
+      env: { COATCHECK_MAX_STALENESS: String(boundMs) },
+      nodeArgs: MEMORY_FLAGS,
+    });
+    const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
+    const processes = { server: child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
+    async function observe(size: number) {
+      bench.progress(`${size} SDKs`);
+      await sdks.call("growTo", size);
+      const { syncs } = await interleave(bench, 3, {
+        syncs: () =>
+          measure(processes, async () => {
+            const before = await sdks.call("counters");
+            await sleep(boundMs / 3);
+            const after = await sdks.call("counters");
+            assert.equal(after.syncFailures, before.syncFailures, "Syncs failed");
+            assert.equal(after.streamsOpened, before.streamsOpened, "Streams broke");
+            return { count: after.syncs - before.syncs };
+          }),
+      });
+      return { size, syncs, memory: await readMemory(child) };
+    }
+    const few = await observe(bench.quick ? 10 : 500);
+    const many = await observe(bench.quick ? 40 : 2_000);
+    return {
+      figures: [
+        ...[few, many].flatMap(({ size, syncs }) =>
+          throughputFigures({ [`Syncs of ${size} SDKs`]: syncs }),
+        ),
+        ...(["heap", "rss"] as const).map((kind) =>
+          cost(`${kind} of the replica for each SDK`, "B", [
+            (many.memory[kind] - few.memory[kind]) / (many.size - few.size),
+          ]),
+        ),
+      ],
+      notes: [
+        `L is ${boundMs / 1000} s. No Sync failed and no stream broke. CPU times are all that the process did, for each Sync: progress messages, pings and pulls of the log are in them.`,
+        "Memory is the growth between the two sizes, after garbage collection: a watcher and two connections.",
+      ],
+    };
+  },
+};

@@ -1,0 +1,52 @@
+import { startAuthority, startRedis } from "../../core/deployment.js";
+import { interleave, measure, rateOf, throughputFigures } from "../../core/rounds.js";
+import type { Scenario } from "../../core/scenario.js";
+import { ratio } from "../../core/statistics.js";
+import { cost } from "../../fleet/figures.js";
+import type { ColdSdk } from "../../fleet/processes/cold-sdk.js";
+import { startRemote } from "../../fleet/remote.js";
+import { LONGEST_BOUND } from "../../fleet/sdk.js";
+
+export const scenario: Scenario = {
+  question: "How fast does an SDK fill an empty cache, and how much memory does an entry take?",
+  async run(bench) {
+    const count = bench.quick ? 256 : 5_120;
+    const redis = await startRedis(bench);
+    const { address, child } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+    const args = [address, String(count)];
+    const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args });
+    const processes = { service: service.child.pid, server: child.pid, Redis: redis.pid };
+    async function validate(batching: boolean, load = { count, width: 256 }) {
+      await service.call("renew", batching);
+      return await measure(processes, () => service.call("validate", load));
+    }
+    const rounds = await interleave(bench, 7, {
+      "batching on": () => validate(true),
+      "batching off": () => validate(false),
+      "one at a time": () => validate(true, { count: count / 8, width: 1 }),
+    });
+    const { memory } = await interleave(bench, 3, {
+      async memory() {
+        await service.call("renew", true);
+        return await service.call("weigh");
+      },
+    });
+    return {
+      figures: [
+        ratio(
+          "256 concurrent cold validations, batching on / off",
+          [rateOf("on", rounds["batching on"]), rateOf("off", rounds["batching off"])],
+          { row: "c", atLeast: 4 },
+        ),
+        ...throughputFigures(rounds),
+        cost("time of a lone miss", "ms", rounds["one at a time"].map((r) => 1000 / r.perSecond)),
+        cost("heap of a cached entry", "B", memory.map(({ entry }) => entry)),
+        cost("heap of the session in it", "B", memory.map(({ session }) => session)),
+      ],
+      notes: [
+        `A new SDK validates ${count} sessions, each once. Each answer was valid, of the right subject, and from the authority.`,
+        "Beside the session, an entry has the digest, revisions, its places in the indexes and a use that waits to be reported.",
+      ],
+    };
+  },
+};

@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+
+import { startAuthority, startRedis } from "../../core/deployment.js";
+import { interleave } from "../../core/rounds.js";
+import type { Scenario } from "../../core/scenario.js";
+import { logIn, startApp, visit } from "../../fleet/apps.js";
+import { cost } from "../../fleet/figures.js";
+
+export const scenario: Scenario = {
+  question: "How long does the first request to a new Express process take?",
+  async run(bench) {
+    const redis = await startRedis(bench);
+    const authority = `grpc://${(await startAuthority(bench, redis)).address}`;
+    const cookies = new Map<string, string>();
+    async function firstRequestMs(name: string, ...args: string[]): Promise<number> {
+      if (!cookies.has(name)) {
+        const earlier = await startApp(bench, name, args);
+        cookies.set(name, await logIn(earlier));
+        await earlier.child.kill();
+      }
+      const app = await startApp(bench, name, args);
+      const startMs = performance.now();
+      assert.equal(await visit(app, cookies.get(name) ?? ""), 200);
+      const ms = performance.now() - startMs;
+      await app.child.kill();
+      return ms;
+    }
+    const rounds = await interleave(bench, 7, {
+      "SDK after ready()": () => firstRequestMs("coatcheck", authority),
+      "SDK without ready()": () => firstRequestMs("coatcheck", authority, "unconnected"),
+      "express-session": () => firstRequestMs("express-session", redis.url),
+      "node-redis cache": () => firstRequestMs("node-redis", redis.url),
+    });
+    return {
+      figures: Object.entries(rounds).map(([name, times]) => cost(name, "ms", times)),
+      notes: [
+        "The user logged in at an earlier process, and was recognised each time. The others connect to Redis before they listen, as the SDK does with ready().",
+      ],
+    };
+  },
+};
