@@ -103,6 +103,13 @@ export interface SessionClientOptions {
    * @default 10_000
    */
   readonly inFlightMax?: number;
+  /**
+   * True if validations that ask the authority at the same time share calls, up to 32 in one. A
+   * validation may then wait 5 ms for another's call; one that is alone never waits.
+   *
+   * @default true
+   */
+  readonly batching?: boolean;
   /** The logger to tell of changes of state, and never of tokens. */
   readonly logger?: Logger;
   /** The provider to register metrics with. Without it there are none, and `status` has the numbers. */
@@ -129,6 +136,7 @@ export interface ResolvedOptions {
   readonly touchFlushMs: number;
   readonly followUnprovenMaxMs: number;
   readonly inFlightMax: number;
+  readonly batching: boolean;
   readonly followersMax: number;
   readonly awaitedEndsMax: number;
   readonly touchesMax: number;
@@ -174,6 +182,7 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
     touchFlushMs: options.touchFlushMs ?? 5_000,
     followUnprovenMaxMs: options.followUnprovenMaxMs ?? 30_000,
     inFlightMax: options.inFlightMax ?? 10_000,
+    batching: options.batching ?? true,
     followersMax: FOLLOWERS_MAX,
     awaitedEndsMax: Math.max(entriesMax, AWAITED_ENDS_MAX),
     touchesMax: TOUCHES_MAX,

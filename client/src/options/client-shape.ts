@@ -7,7 +7,17 @@ import {
   type TlsCredentials,
 } from "../transport/channel-options.js";
 import type { SessionClientOptions } from "./client-options.js";
-import { buffer, bytes, text, texts, within, withMethods, whole, type Kind } from "./kinds.js";
+import {
+  buffer,
+  bytes,
+  flag,
+  text,
+  texts,
+  within,
+  withMethods,
+  whole,
+  type Kind,
+} from "./kinds.js";
 import { nested, type Shape } from "./read-options.js";
 
 /**
@@ -78,6 +88,7 @@ export const CLIENT: Shape<SessionClientOptions> = {
   touchFlushMs: within(100, 60_000, "ms"),
   followUnprovenMaxMs: within(1_000, 86_400_000, "ms"),
   inFlightMax: whole(1, 100_000),
+  batching: flag,
   logger: withMethods("a logger with `info` and `warn`", ["info", "warn"]),
   meterProvider: withMethods("a MeterProvider of OpenTelemetry", ["getMeter"]),
   clock: withMethods("a Clock", ["monotonicMs", "wallMs", "setTimer"]),

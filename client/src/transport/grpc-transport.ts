@@ -8,10 +8,10 @@ import {
   type ExchangeSessionResponse,
   type GetSessionResponse,
   type TouchSessionsResponse,
-  type ValidateSessionResponse,
 } from "@coatcheck/proto";
 
 import type { Clock } from "../base/clock.js";
+import { OpenCalls } from "../base/open-calls.js";
 import type { Randomness } from "../base/random.js";
 import type { Session } from "../base/session.js";
 import {
@@ -30,7 +30,6 @@ import {
   toRevokeSubjectRequest,
   toRevokeTenantRequest,
 } from "./ending-messages.js";
-import { OpenCalls } from "./open-calls.js";
 import { changeOwned, type Naming, NOTHING_FOUND, sessionNotFound } from "./owned-session.js";
 import { RedialingChannel } from "./redialing-channel.js";
 import { RetryBudget } from "./retry.js";
@@ -41,17 +40,16 @@ import {
   fromRecoverResponse,
   fromRotateResponse,
   fromUpdateResponse,
-  fromValidateResponse,
   toCreateRequest,
   toRecoverRequest,
   toReportRequest,
   toRotateRequest,
   toTouchRequest,
   toUpdateRequest,
-  toValidateRequest,
 } from "./session-messages.js";
 import type { CallOptions, GetCall, RevokeReply, Transport } from "./transport.js";
 import { callWithRetries, type CallParts } from "./unary-call.js";
+import { validateCalls } from "./validate-calls.js";
 import { fromOutcome } from "./wire-enums.js";
 import { fromHistory, fromSession } from "./wire-session.js";
 
@@ -111,6 +109,7 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
   const parts = { channel: sessions, open, retries };
 
   return {
+    ...validateCalls(parts),
     ...sessionCalls(parts),
     ...mutations(parts),
     ...migrationCalls(parts),
@@ -138,17 +137,8 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
 
 function sessionCalls(
   parts: CallParts<SessionServiceClient>,
-): Pick<Transport, "validate" | "touch" | "reportRefusals" | "get" | "history" | "list"> {
+): Pick<Transport, "touch" | "reportRefusals" | "get" | "history" | "list"> {
   return {
-    validate: async (call, options) =>
-      await callWithRetries(parts, options, {
-        method: "ValidateSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.validateSession(toValidateRequest(call), ...rest),
-        read: (response: ValidateSessionResponse) => fromValidateResponse(response, call),
-      }),
     touch: async (uses, options) =>
       await callWithRetries(parts, options, {
         method: "TouchSessions",

@@ -79,7 +79,30 @@ interface Details {
  * which never contains a token.
  */
 export function fromServiceError(method: string, error: ServiceError): SessionAuthorityError {
-  const { info, retryAfterMs } = detailsOf(error);
+  const [trailer] = error.metadata.get("grpc-status-details-bin");
+  const details = detailsOf(() =>
+    trailer instanceof Buffer ? Status.decode(trailer).details : [],
+  );
+  return fromFailure(method, error, details);
+}
+
+/** Turns the status of one item of a batch into the error that a call of its own would have had. */
+export function fromItemStatus(
+  method: string,
+  { code, message, details }: Status,
+): SessionAuthorityError {
+  return fromFailure(
+    method,
+    { code, details: message },
+    detailsOf(() => details),
+  );
+}
+
+function fromFailure(
+  method: string,
+  error: Pick<ServiceError, "code" | "details">,
+  { info, retryAfterMs }: Details,
+): SessionAuthorityError {
   const told = info && REASONS.get(info.reason);
   const isLost = told === undefined && error.code === Code.UNAVAILABLE;
   return new SessionAuthorityError({
@@ -124,12 +147,10 @@ export function neverConnected(
   });
 }
 
-function detailsOf(error: ServiceError): Details {
+function detailsOf(read: () => Status["details"]): Details {
   const details: Details = { info: undefined, retryAfterMs: undefined };
-  const [trailer] = error.metadata.get("grpc-status-details-bin");
-  if (!(trailer instanceof Buffer)) return details;
   try {
-    for (const { typeUrl, value } of Status.decode(trailer).details) {
+    for (const { typeUrl, value } of read()) {
       if (typeUrl === `${TYPE_PREFIX}google.rpc.ErrorInfo`) readInfo(value, details);
       if (typeUrl === `${TYPE_PREFIX}google.rpc.RetryInfo`) {
         details.retryAfterMs = fromDuration(RetryInfo.decode(value).retryDelay, 0);

@@ -1,7 +1,10 @@
 import * as wire from "@coatcheck/proto";
 
+import { toSessionAuthorityError, unusableReply } from "../base/errors.js";
 import type { ValidationReply } from "../base/session.js";
+import type { BatchReply, ValidateCall } from "../base/validate-call.js";
 import type { Naming } from "./owned-session.js";
+import { fromItemStatus } from "./service-error.js";
 import type {
   CreateCall,
   CreateReply,
@@ -15,7 +18,6 @@ import type {
   SessionUse,
   UpdateCall,
   UpdateReply,
-  ValidateCall,
 } from "./transport.js";
 import { fromOutcome, OUTCOMES, TRIGGERS } from "./wire-enums.js";
 import { fromSession, fromSessionEnd } from "./wire-session.js";
@@ -76,6 +78,26 @@ export function fromValidateResponse(
     recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
     ended: fromSessionEnd(response.ended),
   };
+}
+
+/** Reads the answers to a batch. An item that cannot be read fails alone. */
+export function fromBatchResponse(
+  { items }: wire.BatchValidateSessionsResponse,
+  calls: readonly ValidateCall[],
+): BatchReply {
+  if (items.length !== calls.length) {
+    throw unusableReply(`${items.length} answers to ${calls.length} questions`);
+  }
+  return calls.map((call, index) => {
+    const result = items[index]?.result;
+    if (result === undefined) return unusableReply("an item of a batch is empty");
+    if (result.$case === "status") return fromItemStatus("BatchValidateSessions", result.value);
+    try {
+      return fromValidateResponse(result.value, call);
+    } catch (thrown) {
+      return toSessionAuthorityError(thrown);
+    }
+  });
 }
 
 /** Writes a report of uses. */

@@ -14,31 +14,13 @@ import type {
   ValidationOutcome,
   ValidationReply,
 } from "../base/session.js";
+import type { BatchReply, ValidateCall } from "../base/validate-call.js";
 
 /** The deadline of a call, and the signal that may end it sooner. */
 export interface CallOptions {
   /** The time from now until the call fails with `timeout`, in ms, retries included. */
   readonly deadlineMs: number;
   readonly signal?: AbortSignal | undefined;
-}
-
-/** A session named by its id and token family: a name that no PERIODIC rotation takes away. */
-export interface FollowedSession {
-  readonly sessionId: string;
-  readonly tokenFamily: Revision;
-}
-
-/** A question about one token, or about a followed session. */
-export interface ValidateCall {
-  /** Empty where `anyTenant` is given: the tenants to look among, or none for all. */
-  readonly tenantId: string;
-  readonly anyTenant?: readonly string[] | undefined;
-  /** Empty where `followed` is given. */
-  readonly token: string;
-  readonly followed?: FollowedSession | undefined;
-  /** True if a VALID answer counts as a use. */
-  readonly touch: boolean;
-  readonly minRevision: Revision | undefined;
 }
 
 /** A use that was answered from memory. */
@@ -325,6 +307,8 @@ export interface WatchStream {
  */
 export interface Transport {
   validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply>;
+  /** Asks up to 256 questions, without retries. Where it is missing, each is asked alone. */
+  validateBatch?(calls: readonly ValidateCall[], options: CallOptions): Promise<BatchReply>;
   /** Reports uses, at most 1,000. Returns their outcomes in the same order. */
   touch(uses: readonly SessionUse[], options: CallOptions): Promise<readonly ValidationOutcome[]>;
   /** Reports refusals. A repeat counts them again. */

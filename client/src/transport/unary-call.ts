@@ -7,7 +7,7 @@ import {
 } from "@grpc/grpc-js";
 
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
-import type { OpenCalls } from "./open-calls.js";
+import type { OpenCalls } from "../base/open-calls.js";
 import type { RedialingChannel } from "./redialing-channel.js";
 import { withRetries, type RetryContext } from "./retry.js";
 import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";

@@ -3,16 +3,16 @@ import {
   toSessionAuthorityError,
   type FailureReason,
 } from "../base/errors.js";
-import type { ValidationReply } from "../base/session.js";
+import type { Arrival } from "./single-flight.js";
 
 /** The outcome of one question: an answer to judge, or the reason there is none. */
 type FlightOutcome =
-  | { readonly kind: "answered"; readonly reply: ValidationReply }
+  | { readonly kind: "answered"; readonly arrival: Arrival }
   | { readonly kind: "failed"; readonly error: SessionAuthorityError };
 
 /** Waits for an answer until this caller gives up; the question goes on without it. */
 export async function settled(
-  reply: Promise<ValidationReply>,
+  arrival: Promise<Arrival>,
   signal: AbortSignal | undefined,
 ): Promise<FlightOutcome> {
   return await new Promise((resolve) => {
@@ -23,9 +23,9 @@ export async function settled(
     function giveUp(): void {
       finish({ kind: "failed", error: givenUp() });
     }
-    reply.then(
+    arrival.then(
       (value) => {
-        finish({ kind: "answered", reply: value });
+        finish({ kind: "answered", arrival: value });
       },
       (thrown: unknown) => {
         finish({ kind: "failed", error: toSessionAuthorityError(thrown) });

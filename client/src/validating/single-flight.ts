@@ -1,13 +1,25 @@
 import type { ValidationReply } from "../base/session.js";
 import type { Question } from "../cache/verdict.js";
 
+/** The last handover of a validation to the transport (P-112). */
+export interface Sending {
+  /** Undefined while it waits for its batch. */
+  question: Question | undefined;
+}
+
+/** An answer of the authority, with the question as it was sent. */
+export interface Arrival {
+  readonly question: Question;
+  readonly reply: ValidationReply;
+}
+
 /** One validation on its way, which others with the same token may join. */
 export interface Flight {
-  readonly question: Question;
+  readonly sending: Sending;
   /** True if it counts as a use. If not, a caller that joins it reports a use of its own. */
   readonly touch: boolean;
   /** Rejects with a `SessionAuthorityError`. */
-  readonly reply: Promise<ValidationReply>;
+  readonly arrival: Promise<Arrival>;
 }
 
 /**
@@ -24,10 +36,11 @@ export class SingleFlight {
     return this.#count;
   }
 
-  /** Finds the flight of a token, if `isJoinable` accepts its question. */
+  /** Finds the flight of a token, if it is not sent yet or `isJoinable` accepts its question. */
   find(key: string, isJoinable: (question: Question) => boolean): Flight | undefined {
     const flight = this.#flights.get(key);
-    return flight !== undefined && isJoinable(flight.question) ? flight : undefined;
+    const question = flight?.sending.question;
+    return question === undefined || isJoinable(question) ? flight : undefined;
   }
 
   /** Lets others join; a later flight of the same token takes the place of an earlier one. */
@@ -41,8 +54,8 @@ export class SingleFlight {
   }
 
   /** Notes that the reply of a flight settled. */
-  ended(key: string, question: Question): void {
+  ended(key: string, sending: Sending): void {
     this.#count -= 1;
-    if (this.#flights.get(key)?.question === question) this.#flights.delete(key);
+    if (this.#flights.get(key)?.sending === sending) this.#flights.delete(key);
   }
 }

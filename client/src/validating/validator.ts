@@ -5,15 +5,17 @@ import {
   type SessionAuthorityError,
 } from "../base/errors.js";
 import { ageMs, instantOf, type Instant } from "../base/instant.js";
-import { compareRevisions, type Revision } from "../base/revision.js";
+import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
+import type { ValidateCall } from "../base/validate-call.js";
+import { Batcher } from "../batching/batcher.js";
 import type { Entry, Facts } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { Hit, Question } from "../cache/verdict.js";
 import type { RevocationWatch } from "../freshness/revocation-watch.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
-import type { Transport, ValidateCall } from "../transport/transport.js";
+import type { Transport } from "../transport/transport.js";
 import type { Answered } from "./answered.js";
 import {
   askFollowed,
@@ -27,7 +29,7 @@ import {
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { settled, tooManyCalls, unusableAnswers } from "./flight-outcome.js";
 import { HeldQuestions } from "./held-questions.js";
-import { SingleFlight, type Flight } from "./single-flight.js";
+import { SingleFlight, type Arrival, type Flight, type Sending } from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
 import type { TouchReporter } from "./touch-reporter.js";
 import type { ValidateOptions } from "./validate-options.js";
@@ -72,11 +74,13 @@ export class Validator {
   readonly #clock: Clock;
   readonly #flights = new SingleFlight();
   readonly #held: HeldQuestions;
+  readonly #batcher: Batcher;
 
   constructor(parts: ValidatorParts) {
     this.#parts = parts;
     this.#clock = parts.options.clock;
     this.#held = new HeldQuestions(this.#clock);
+    this.#batcher = new Batcher(parts.transport, parts.options);
   }
 
   /** The number of questions on their way to the authority. */
@@ -165,19 +169,19 @@ export class Validator {
       if (refusal !== undefined) return this.#unanswered(asked, refusal);
       const flight = this.#board(asked);
       if (flight === undefined) return this.#unanswered(asked, tooManyCalls());
-      const outcome = await settled(flight.reply, asked.signal);
+      const outcome = await settled(flight.arrival, asked.signal);
       if (outcome.kind === "failed") return this.#unanswered(asked, outcome.error);
-      const answer = this.#judge(asked, flight, outcome.reply);
+      const answer = this.#judge(asked, flight, outcome.arrival);
       if (answer !== "ask-again") return answer;
       if (questions >= QUESTIONS_MAX) return this.#unanswered(asked, unusableAnswers(questions));
     }
   }
 
   /** Judges an answer for this caller, which asked the question or joined it. */
-  #judge(asked: Asked, flight: Flight, reply: ValidationReply): Answered | "ask-again" {
+  #judge(asked: Asked, flight: Flight, { question, reply }: Arrival): Answered | "ask-again" {
     const { cache, counters, touches } = this.#parts;
     const now = instantOf(this.#clock);
-    const verdict = cache.judge(flight.question, reply, now);
+    const verdict = cache.judge(question, reply, now);
     if (verdict.kind === "discard") {
       countOne(counters.discarded, verdict.cause);
       return "ask-again";
@@ -208,7 +212,7 @@ export class Validator {
         superseded: facts.superseded,
         bindingWarnings: met.bindingWarnings,
       },
-      grounds: { facts, sentAt: flight.question.sentAt },
+      grounds: { facts, sentAt: question.sentAt },
     };
   }
 
@@ -218,36 +222,41 @@ export class Validator {
     const known = this.#flights.find(keyOf(asked), (question) => cache.isJoinable(question));
     if (known !== undefined && asked.minRevision === undefined) return known;
     if (this.#flights.count >= options.inFlightMax) return undefined;
-    const question = cache.ask(asked.sessionId, instantOf(this.#clock));
+    const sending: Sending = { question: undefined };
     // A call with conditions is a use only once they are known to be met.
     const touch = asked.touch && asked.conditions === undefined;
-    const flight = { question, touch, reply: this.#fly(asked, question, touch) };
+    const flight = { sending, touch, arrival: this.#fly(asked, sending, touch) };
     this.#flights.add(keyOf(asked), flight);
     return flight;
   }
 
-  async #fly(asked: Asked, question: Question, touch: boolean): Promise<ValidationReply> {
-    const { cache, counters, options, transport, watch } = this.#parts;
+  async #fly(asked: Asked, sending: Sending, touch: boolean): Promise<Arrival> {
+    const { cache, counters, options, watch } = this.#parts;
     const { tenantId = "", token, digest, followed, minRevision } = asked;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;
     this.#flights.started();
     try {
-      const answer = await transport.validate(
-        { tenantId, anyTenant, token, followed: nameOf(asked), touch, minRevision },
-        { deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2) },
-      );
-      // It says nothing of a token, and the session is the one that the follower was shown.
-      if (followed !== undefined) return { ...answer, session: followed.session };
+      const answer = await this.#batcher.ask({
+        call: { tenantId, anyTenant, token, followed: nameOf(asked), touch, minRevision },
+        partition: partitionOf(asked.sessionId),
+        deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2),
+        onSend: () => {
+          sending.question = cache.ask(asked.sessionId, instantOf(this.#clock));
+        },
+      });
+      const { question } = sending;
+      if (question === undefined) throw new Error("An answer came before its question was sent");
+      if (followed !== undefined) return { question, reply: withSession(answer, followed) };
       const reply = this.#ifCovered(ofTenant(answer, anyTenant ?? [tenantId]));
       const refusal = cache.fill(question, { digest, reply }, instantOf(this.#clock));
       if (refusal !== undefined) countOne(counters.fillsRefused, refusal);
       this.#parts.onAnswer(question, reply);
-      return reply;
+      return { question, reply };
     } catch (thrown) {
       this.#held.note(keyOf(asked), toSessionAuthorityError(thrown));
       throw thrown;
     } finally {
-      this.#flights.ended(keyOf(asked), question);
+      this.#flights.ended(keyOf(asked), sending);
     }
   }
 
@@ -309,6 +318,11 @@ export class Validator {
 function ofTenant(reply: ValidationReply, tenantIds: readonly string[]): ValidationReply {
   const isForeign = reply.session !== undefined && !isServed(tenantIds, reply.session.tenantId);
   return isForeign ? { ...reply, session: undefined } : reply;
+}
+
+/** Completes the answer to a follower, which says nothing of a token, with the session it was shown. */
+function withSession(reply: ValidationReply, { session }: Followed): ValidationReply {
+  return { ...reply, session };
 }
 
 function nameOf({ followed, sessionId }: Asked): ValidateCall["followed"] {
