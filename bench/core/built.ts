@@ -55,6 +55,11 @@ function build(): string {
   for (const path of ["server/lua", "proto/descriptors.binpb"]) {
     cpSync(ROOT + path, join(root, path), { recursive: true });
   }
+  // The applications of the rivals are JavaScript already, and have libraries of their own.
+  for (const name of readdirSync(`${ROOT}bench/rivals`).filter((each) => each.endsWith(".mjs"))) {
+    cpSync(`${ROOT}bench/rivals/${name}`, join(root, "bench/rivals", name));
+  }
+  symlinkSync(`${ROOT}bench/rivals/node_modules`, join(root, "bench/rivals/node_modules"));
   const imports = { "#server/*": "./server/dist/*", "#client/*": "./client/dist/*" };
   writeFileSync(join(root, "package.json"), JSON.stringify({ type: "module", imports }));
   return root;
