@@ -27,7 +27,10 @@ async function live(index: number): Promise<void> {
 }
 
 async function validateResidents(): Promise<void> {
-  for (const each of residents) assert(accepts(await reader.validate(each.token), each));
+  for (const each of residents) {
+    const answer = await reader.validate(each.token);
+    if (!accepts(answer, each)) assert.fail(`A live session is ${JSON.stringify(answer)}`);
+  }
   counts.validations += residents.length;
 }
 

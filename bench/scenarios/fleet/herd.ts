@@ -17,6 +17,8 @@ export const scenario: Scenario = {
   async run(bench) {
     const [count, herds] = bench.quick ? [30, 1] : [2_000, 3];
     const redis = await startRedis(bench);
+    // Without a replica that has followed the log, a new one opens a generation and resets all.
+    await startAuthority(bench, redis, { env: LONGEST_BOUND });
     let replica = await startAuthority(bench, redis, { env: LONGEST_BOUND });
     const { address, port } = replica;
     const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });

@@ -45,11 +45,14 @@ export const scenario: Scenario = {
       return { ...rate, afterCall: since(calledMs), afterOk: since(okMs) };
     }
     const [few, some, many] = bench.quick ? [1, 40, 100] : [3, 400, 2_000];
-    const { bare, ...ours } = await interleave(bench, 5, {
+    const bare: number[][] = [];
+    const ours = await interleave(bench, 5, {
       "1/s": ({ isWarmUp }) => revokeAt(1, isWarmUp ? 1 : few),
-      "200/s": () => revokeAt(200, some),
-      // The warm-up is as many messages as the replica has seen by then.
-      bare: ({ isWarmUp }) => (isWarmUp ? roundTrips(2_000, many) : roundTrips(200, some)),
+      "200/s": async ({ isWarmUp }) => {
+        if (isWarmUp) await roundTrips(2_000, many);
+        else bare.push(await roundTrips(200, some));
+        return await revokeAt(200, some);
+      },
       "2000/s": () => revokeAt(2_000, many),
     });
     const roundTrip = latency("bare round trip", bare, 99);
