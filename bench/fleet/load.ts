@@ -1,7 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** The steps that a paced load has under way at most: as many as one connection carries. */
-const UNDER_WAY_MAX = 256;
+interface Pace {
+  readonly count: number;
+  readonly perSecond: number;
+  /** The most steps under way. @default 256, as many calls as one connection carries */
+  readonly width?: number;
+}
 
 /** Takes `count` steps, `width` of them at a time. */
 export async function inLanes(
@@ -20,7 +24,7 @@ export async function inLanes(
  * under way. Rejects once a step has failed.
  */
 export async function paced(
-  { count, perSecond }: { readonly count: number; readonly perSecond: number },
+  { count, perSecond, width = 256 }: Pace,
   step: (index: number) => Promise<unknown>,
 ): Promise<void> {
   const startMs = performance.now();
@@ -29,7 +33,7 @@ export async function paced(
   for (let index = 0; index < count && failures.length === 0; index += 1) {
     const waitMs = startMs + ((index + 1) * 1000) / perSecond - performance.now();
     if (waitMs > 0) await sleep(waitMs);
-    while (underWay >= UNDER_WAY_MAX) await sleep(1);
+    while (underWay >= width) await sleep(1);
     underWay += 1;
     step(index)
       .finally(() => (underWay -= 1))
@@ -37,4 +41,18 @@ export async function paced(
   }
   while (underWay > 0) await sleep(1);
   if (failures.length > 0) throw failures[0];
+}
+
+/** Takes steps one after the other, and returns the time of each, in ms. */
+export async function timeEach(
+  count: number,
+  step: (index: number) => Promise<unknown>,
+): Promise<number[]> {
+  const times = [];
+  for (let index = 0; index < count; index += 1) {
+    const startMs = performance.now();
+    await step(index);
+    times.push(performance.now() - startMs);
+  }
+  return times;
 }

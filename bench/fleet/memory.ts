@@ -21,7 +21,7 @@ export const MEMORY_FLAGS = [
 /** Has a process that was started with `MEMORY_FLAGS` collect its garbage, and reads what is left. */
 export async function readMemory(child: Child): Promise<Memory> {
   const nth = child.stdout.match(/^memory /gm)?.length ?? 0;
-  process.kill(child.pid, "SIGUSR2");
+  if (!child.hasEnded) process.kill(child.pid, "SIGUSR2");
   const [, heap, rss] = await child.waitForLine(new RegExp(`^memory ${nth}: (\\d+) (\\d+)$`));
   return { heap: Number(heap), rss: Number(rss) };
 }

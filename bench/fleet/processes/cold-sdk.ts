@@ -1,16 +1,24 @@
 // One service whose cache is empty: the time that it takes to fill it, and the memory.
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 
 import { heapBytes } from "../../../test/support/heap-bytes.js";
 import { seedSessions } from "../../core/seed.js";
-import { inLanes } from "../load.js";
+import { inLanes, timeEach } from "../load.js";
 import { accepts, fill, openSdk } from "../sdk.js";
 import { answerCalls } from "./answer-calls.js";
 
 const [address = "", size] = process.argv.slice(2);
 const sessions = await seedSessions(address, Number(size));
 let sdk = await openSdk(address);
+
+async function miss(index: number): Promise<void> {
+  const session = sessions[index] ?? assert.fail();
+  const answer = await sdk.validate(session.token);
+  assert(accepts(answer, session), "A wrong answer");
+  assert(answer.kind === "valid" && answer.source === "authority", "The cache was not cold");
+}
 
 const calls = {
   /** Replaces the SDK by a new one, which is connected and has nothing cached. */
@@ -21,13 +29,14 @@ const calls = {
   },
   /** Validates `count` sessions, each once, `width` at a time. */
   async validate(load: { count: number; width: number }) {
-    await inLanes(load, async (index) => {
-      const session = sessions[index];
-      assert(session && accepts(await sdk.validate(session.token), session), "A wrong answer");
-    });
-    assert(sdk.status().counters.hits === 0, "The cache was not cold");
+    await inLanes(load, miss);
     return load;
   },
+  async timeMisses(count: number) {
+    await calls.renew(true);
+    return await timeEach(count, miss);
+  },
+  timeCreations: (count: number) => timeEach(count, () => sdk.create({ subject: randomUUID() })),
   /** Returns the heap bytes of an entry, and of the session in it, which callers are handed. */
   async weigh() {
     const empty = await heapBytes();

@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 
+import type { TokenLike, Validation } from "@coatcheck/client";
+
 import { eventually } from "../../../test/support/eventually.js";
 import { seedSessions } from "../../core/seed.js";
 import { paced } from "../load.js";
@@ -13,22 +15,32 @@ const residents = await seedSessions(address, 100);
 // Tables this small are full before the warm-up ends, so what grows after it is a leak.
 const writer = await openSdk(address, { cacheEntriesMax: 500 });
 const reader = await openSdk(address, { cacheEntriesMax: 500 });
-const counts = { lives: 0, validations: 0, watchers: 0 };
+const counts = { lives: 0, validations: 0, watchers: 0, unavailable: 0 };
+
+/** Validates until the answer is yes or no. A machine that stalls gives neither, which is not wrong. */
+async function ask(token: TokenLike): Promise<Validation> {
+  return await eventually(async () => {
+    const answer = await reader.validate(token);
+    if (answer.kind !== "unavailable") return answer;
+    counts.unavailable += 1;
+    throw new Error(answer.reason);
+  });
+}
 
 async function live(index: number): Promise<void> {
   const { token } = await writer.create({ subject: `visitor-${index}` });
-  assert.equal((await reader.validate(token)).kind, "valid");
+  assert.equal((await ask(token)).kind, "valid");
   const rotated = await writer.rotate(token, { trigger: "privilege-change" });
   assert(rotated.kind === "rotated");
-  assert.equal((await reader.validate(rotated.token)).kind, "valid");
+  assert.equal((await ask(rotated.token)).kind, "valid");
   await writer.revoke({ token: rotated.token });
-  await eventually(async () => (await reader.validate(rotated.token)).kind === "invalid");
+  await eventually(async () => (await ask(rotated.token)).kind === "invalid");
   counts.lives += 1;
 }
 
 async function validateResidents(): Promise<void> {
   for (const each of residents) {
-    const answer = await reader.validate(each.token);
+    const answer = await ask(each.token);
     if (!accepts(answer, each)) assert.fail(`A live session is ${JSON.stringify(answer)}`);
   }
   counts.validations += residents.length;
@@ -45,8 +57,9 @@ const calls = { counts: () => counts };
 export type SoakLoad = typeof calls;
 answerCalls(calls);
 
+// Few at a time: a burst after a stall of the machine would look like growth.
 await Promise.all([
-  paced({ count: Infinity, perSecond: 20 }, live),
-  paced({ count: Infinity, perSecond: 10 }, validateResidents),
-  paced({ count: Infinity, perSecond: 2 }, comeAndGo),
+  paced({ count: Infinity, perSecond: 20, width: 4 }, live),
+  paced({ count: Infinity, perSecond: 10, width: 1 }, validateResidents),
+  paced({ count: Infinity, perSecond: 2, width: 1 }, comeAndGo),
 ]);

@@ -2,7 +2,8 @@ import { startAuthority, startRedis } from "../../core/deployment.js";
 import { interleave, measure, rateOf, throughputFigures } from "../../core/rounds.js";
 import type { Scenario } from "../../core/scenario.js";
 import { ratio } from "../../core/statistics.js";
-import { cost } from "../../fleet/figures.js";
+import { cost, latency } from "../../fleet/figures.js";
+import { timeEach } from "../../fleet/load.js";
 import type { ColdSdk } from "../../fleet/processes/cold-sdk.js";
 import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
@@ -16,14 +17,19 @@ export const scenario: Scenario = {
     const args = [address, String(count)];
     const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args });
     const processes = { service: service.child.pid, server: child.pid, Redis: redis.pid };
-    async function validate(batching: boolean, load = { count, width: 256 }) {
+    async function validate(batching: boolean) {
       await service.call("renew", batching);
-      return await measure(processes, () => service.call("validate", load));
+      return await measure(processes, () => service.call("validate", { count, width: 256 }));
     }
     const rounds = await interleave(bench, 7, {
       "batching on": () => validate(true),
       "batching off": () => validate(false),
-      "one at a time": () => validate(true, { count: count / 8, width: 1 }),
+    });
+    const calls = bench.quick ? 10 : 300;
+    const lone = await interleave(bench, 3, {
+      miss: () => service.call("timeMisses", calls),
+      create: () => service.call("timeCreations", calls),
+      "PING of Redis": () => timeEach(calls, () => redis.admin.ping()),
     });
     const { memory } = await interleave(bench, 3, {
       async memory() {
@@ -39,9 +45,19 @@ export const scenario: Scenario = {
           { row: "c", atLeast: 4 },
         ),
         ...throughputFigures(rounds),
-        cost("time of a lone miss", "ms", rounds["one at a time"].map((r) => 1000 / r.perSecond)),
-        cost("heap of a cached entry", "B", memory.map(({ entry }) => entry)),
-        cost("heap of the session in it", "B", memory.map(({ session }) => session)),
+        ...Object.entries(lone).flatMap(([name, times]) =>
+          [50, 99].map((percent) => latency(`lone ${name}`, times, percent)),
+        ),
+        cost(
+          "heap of a cached entry",
+          "B",
+          memory.map(({ entry }) => entry),
+        ),
+        cost(
+          "heap of the session in it",
+          "B",
+          memory.map(({ session }) => session),
+        ),
       ],
       notes: [
         `A new SDK validates ${count} sessions, each once. Each answer was valid, of the right subject, and from the authority.`,

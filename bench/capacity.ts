@@ -1,0 +1,27 @@
+// `npm run bench:capacity -- [folder of results]` writes the tables of server/docs/capacity.md.
+
+import { readFileSync, writeFileSync } from "node:fs";
+
+import { format, resolveConfig } from "prettier";
+
+import { ROOT } from "../test/support/child.js";
+import { capacityTables } from "./capacity/tables.js";
+import { runCommand } from "./core/command.js";
+import { readResults } from "./report/results.js";
+
+const PAGE = "server/docs/capacity.md";
+const TABLE = /(?<=<!-- measured: ([a-z]+) -->\n)[\s\S]*?(?=<!-- \/measured -->)/g;
+
+await runCommand(async () => {
+  const tables = capacityTables(readResults(process.argv[2] ?? "bench/results/full"));
+  const text = readFileSync(ROOT + PAGE, "utf8").replaceAll(TABLE, (_old, name: string) => {
+    const table = tables[name];
+    if (table === undefined)
+      throw new Error(`${PAGE} asks for a table ${name}, which nothing makes`);
+    return `\n${table}\n\n`;
+  });
+  const style = { ...(await resolveConfig(ROOT + PAGE)), parser: "markdown" };
+  writeFileSync(ROOT + PAGE, await format(text, style));
+  console.log(`Wrote ${PAGE}`);
+  return true;
+});
