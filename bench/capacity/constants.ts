@@ -75,7 +75,7 @@ export function readConstants(results: Results): Constants {
     redisValidate: calls("validate-uniform: CPU of Redis"),
     redisCreate: calls("create: CPU of Redis"),
     redisRevoke: calls("revoke: CPU of Redis"),
-    redisPulls: usPerSecond(many, "Redis") / 1e6,
+    redisPulls: Math.max(usPerSecond(few, "Redis"), usPerSecond(many, "Redis")) / 1e6,
     session: bytes("after 10 minutes") - bytes("audit trail in that"),
     request: bytes("at first") - bytes("after 10 minutes"),
     audit: bytes("audit trail in that"),

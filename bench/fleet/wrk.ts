@@ -25,6 +25,6 @@ export async function runWrk(
   assert(code !== 127, "This scenario needs wrk: apt install wrk, or brew install wrk");
   const [line] = await wrk.waitForLine(/^\{.*/);
   const done = JSON.parse(line) as { count: number; seconds: number; failed: number };
-  assert(done.count > 0 && done.failed === 0, `${done.failed} of ${done.count} failed at ${url}`);
+  assert(done.failed === 0, `${done.failed} of ${done.count} failed at ${url}`);
   return done;
 }

@@ -13,6 +13,8 @@ const sessions = createSessionClient({
   credentials: "plaintext",
   tenantId: "acme",
   clientName: "shop",
+  // The variants are those that measure speed, where a stall of the machine is no failure.
+  ...(variant !== "" && { deadlineMs: 30_000 }),
 });
 
 const STATUS = { valid: 200, invalid: 401, unavailable: 503 };

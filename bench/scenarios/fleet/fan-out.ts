@@ -69,7 +69,10 @@ export const scenario: Scenario = {
         points.push({ series, x: watchers, y: median(lastOf(series, each, 50).samples) });
       }
     }
-    const [x, y] = [{ title: "watchers", log: true }, { title: "p50, ms", log: true }];
+    const [x, y] = [
+      { title: "watchers", log: true },
+      { title: "p50, ms", log: true },
+    ];
     return {
       figures,
       plots: [{ title: "From the call to the last watcher", x, y, points }],
@@ -91,7 +94,7 @@ async function openSide(
   const api = openApi(bench, address);
   const remote = await startRemote<Watchers>(bench, "watchers", { args: [address, kind] });
   return async ({ watchers, revocations }, isWarmUp) => {
-    const length = isWarmUp ? Math.min(revocations, 10_000 / watchers) : revocations;
+    const length = isWarmUp ? Math.min(3 * revocations, 10_000 / watchers) : revocations;
     const sessions = recorded
       ? Array.from({ length }, () => recorded)
       : await seedSessions(address, length);
@@ -120,12 +123,20 @@ async function openSide(
 }
 
 function lastOf(side: string, rounds: readonly Round[], percent: number): Figure {
-  return latency(`${side}: last`, rounds.map(({ last }) => last), percent);
+  return latency(
+    `${side}: last`,
+    rounds.map(({ last }) => last),
+    percent,
+  );
 }
 
 function figuresOf(side: string, rounds: readonly Round[]): Figure[] {
   return [
-    latency(`${side}: first`, rounds.map(({ first }) => first), 50),
+    latency(
+      `${side}: first`,
+      rounds.map(({ first }) => first),
+      50,
+    ),
     lastOf(side, rounds, 50),
     lastOf(side, rounds, 99),
     cpuOf(side, rounds, "server"),

@@ -49,7 +49,11 @@ export const scenario: Scenario = {
     }
     return {
       figures: [
-        cost("until all have caught up", "ms", rounds.map(({ ms }) => ms)),
+        cost(
+          "until all have caught up",
+          "ms",
+          rounds.map(({ ms }) => ms),
+        ),
         cpuOf("reconnection", rounds, "server"),
         cpuOf("reconnection", rounds, "Redis"),
         cpuOf("reconnection", rounds, "SDKs"),

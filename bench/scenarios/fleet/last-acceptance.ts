@@ -60,7 +60,14 @@ export const scenario: Scenario = {
       figures: [
         ratio(
           "OK → last acceptance at 200 revocations/s / bare round trip, both p99",
-          [latency("ours", ours["200/s"].map(({ afterOk }) => afterOk), 99), roundTrip],
+          [
+            latency(
+              "ours",
+              ours["200/s"].map(({ afterOk }) => afterOk),
+              99,
+            ),
+            roundTrip,
+          ],
           { row: "m", atMost: 2 },
         ),
         latency("bare round trip", bare, 50),
@@ -76,7 +83,11 @@ export const scenario: Scenario = {
             // At 1/s the CPU time is that of an idle replica.
             ...(side === "1/s"
               ? []
-              : [rateOf(side, rounds), cpuOf(side, rounds, "server"), cpuOf(side, rounds, "Redis")]),
+              : [
+                  rateOf(side, rounds),
+                  cpuOf(side, rounds, "server"),
+                  cpuOf(side, rounds, "Redis"),
+                ]),
           ];
         }),
       ],

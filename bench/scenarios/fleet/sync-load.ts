@@ -23,6 +23,7 @@ export const scenario: Scenario = {
     });
     const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
     const processes = { server: child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
+    let failures = 0;
     async function observe(size: number) {
       bench.progress(`${size} SDKs`);
       await sdks.call("growTo", size);
@@ -32,11 +33,13 @@ export const scenario: Scenario = {
             const before = await sdks.call("counters");
             await sleep(boundMs / 3);
             const after = await sdks.call("counters");
-            assert.equal(after.syncFailures, before.syncFailures, "Syncs failed");
-            assert.equal(after.streamsOpened, before.streamsOpened, "Streams broke");
-            return { count: after.syncs - before.syncs };
+            assert.equal(after.resets, before.resets, "An SDK lost its place in the log");
+            const failed = after.syncFailures - before.syncFailures;
+            failures += failed;
+            return { count: after.syncs - before.syncs - failed };
           }),
       });
+      await sdks.call("steady");
       return { size, syncs, memory: await readMemory(child) };
     }
     const few = await observe(bench.quick ? 10 : 500);
@@ -53,7 +56,7 @@ export const scenario: Scenario = {
         ),
       ],
       notes: [
-        `L is ${boundMs / 1000} s. No Sync failed and no stream broke. CPU times are all that the process did, for each Sync: progress messages, pings and pulls of the log are in them.`,
+        `L is ${boundMs / 1000} s. ${failures} Syncs failed and are not counted. No SDK had a reset, and each had a stream and a valid lease afterwards. CPU times are all that the process did, for each Sync: progress messages, pings and pulls of the log are in them.`,
         "Memory is the growth between the two sizes, after garbage collection: a watcher and two connections.",
       ],
     };

@@ -1,5 +1,5 @@
 import { startAuthority, startRedis } from "../../core/deployment.js";
-import { interleave, measure, rateOf, throughputFigures } from "../../core/rounds.js";
+import { interleave, measure, rates, throughputFigures } from "../../core/rounds.js";
 import type { Figure, Scenario, Target } from "../../core/scenario.js";
 import { ratio } from "../../core/statistics.js";
 import { needRivals } from "../../fleet/apps.js";
@@ -31,8 +31,7 @@ export const scenario: Scenario = {
       "ioredis GET + PEXPIRE": side("ioredis GET + PEXPIRE", { Redis: redis.pid }),
     });
     function compare(ours: Way, other: Way, target: Target): Figure {
-      const rates = [rateOf(ours, rounds[ours]), rateOf(other, rounds[other])] as const;
-      return ratio(`cached ${ours} / ${other}`, rates, target);
+      return ratio(`cached ${ours} / ${other}`, rates(rounds, ours, other), target);
     }
     return {
       figures: [

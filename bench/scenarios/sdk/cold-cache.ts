@@ -1,5 +1,5 @@
 import { startAuthority, startRedis } from "../../core/deployment.js";
-import { interleave, measure, rateOf, throughputFigures } from "../../core/rounds.js";
+import { interleave, measure, rates, throughputFigures } from "../../core/rounds.js";
 import type { Scenario } from "../../core/scenario.js";
 import { ratio } from "../../core/statistics.js";
 import { cost, latency } from "../../fleet/figures.js";
@@ -41,7 +41,7 @@ export const scenario: Scenario = {
       figures: [
         ratio(
           "256 concurrent cold validations, batching on / off",
-          [rateOf("on", rounds["batching on"]), rateOf("off", rounds["batching off"])],
+          rates(rounds, "batching on", "batching off"),
           { row: "c", atLeast: 4 },
         ),
         ...throughputFigures(rounds),

@@ -5,12 +5,13 @@ import { interleave } from "../../core/rounds.js";
 import type { Scenario } from "../../core/scenario.js";
 import { logIn, startApp, visit } from "../../fleet/apps.js";
 import { cost } from "../../fleet/figures.js";
+import { LONGEST_BOUND } from "../../fleet/sdk.js";
 
 export const scenario: Scenario = {
   question: "How long does the first request to a new Express process take?",
   async run(bench) {
     const redis = await startRedis(bench);
-    const authority = `grpc://${(await startAuthority(bench, redis)).address}`;
+    const authority = `grpc://${(await startAuthority(bench, redis, { env: LONGEST_BOUND })).address}`;
     const cookies = new Map<string, string>();
     async function firstRequestMs(name: string, ...args: string[]): Promise<number> {
       if (!cookies.has(name)) {
@@ -26,7 +27,7 @@ export const scenario: Scenario = {
       return ms;
     }
     const rounds = await interleave(bench, 7, {
-      "SDK after ready()": () => firstRequestMs("coatcheck", authority),
+      "SDK after ready()": () => firstRequestMs("coatcheck", authority, "connected"),
       "SDK without ready()": () => firstRequestMs("coatcheck", authority, "unconnected"),
       "express-session": () => firstRequestMs("express-session", redis.url),
       "node-redis cache": () => firstRequestMs("node-redis", redis.url),

@@ -1,0 +1,68 @@
+import { describe, expect, it } from "vitest";
+
+import { type Constants, readConstants, SYMBOLS } from "../../../bench/capacity/constants.js";
+import { redisBytes, sizeDeployment } from "../../../bench/capacity/formulas.js";
+import { simulate, type Tree } from "../../../bench/capacity/simulate.js";
+import { median } from "../../../bench/core/statistics.js";
+import { fitSlope } from "../../../bench/fleet/slope.js";
+
+describe("the simulated fan-out", () => {
+  const costs = { alone: { p50: 3, p99: 3 }, message: 1, receive: 2, sync: 1, pulls: 0 };
+  const calm: Tree = {
+    services: 100,
+    replicas: 1,
+    revocationsPerSecond: 0.1,
+    syncsPerSecond: 0,
+    isOneProcess: false,
+  };
+
+  it.each([
+    ["one service takes what was measured", { services: 1 }, 3],
+    ["a replica writes to one after the other", {}, 102],
+    ["replicas write side by side", { replicas: 4 }, 27],
+    ["one process reads one after the other", { isOneProcess: true }, 201],
+    ["revocations share messages", { revocationsPerSecond: 1_000 }, 102],
+    ["Syncs take their share", { revocationsPerSecond: 5, syncsPerSecond: 500 }, 202],
+  ])("agrees with arithmetic: %s", (_title, tree, ms) => {
+    expect(median(simulate({ ...calm, ...tree }, costs) ?? []) / ms).toBeCloseTo(1, 1);
+  });
+
+  it("has no answer where Syncs take all the time", () => {
+    expect(simulate({ ...calm, syncsPerSecond: 500 }, { ...costs, pulls: 0.5 })).toBeUndefined();
+  });
+});
+
+describe("the capacity page", () => {
+  it("computes what its formulas say", () => {
+    const hundreds = Object.fromEntries(Object.keys(SYMBOLS).map((name) => [name, 100]));
+    const constants = { ...hundreds, pulls: 0.5, redisPulls: 0.25 } as Constants;
+
+    expect(sizeDeployment(constants, { sessions: 3_600_000, services: 1_000 })).toEqual({
+      calls: 13_250,
+      syncs: 1_000,
+      cores: 1.825,
+      replicas: 8,
+      redisCores: 3.325,
+    });
+    expect(redisBytes(constants, 3_600)).toEqual({ live: 360e3, passing: 120e3, audit: 64e6 });
+  });
+
+  it("names the scenario that has to be run", () => {
+    expect(() => readConstants({})).toThrow("npm run bench -- ghz/calls");
+  });
+});
+
+describe("the slope of a soak", () => {
+  it("is that of a steady leak", () => {
+    const points = Array.from({ length: 40 }, (_none, x) => ({ x, y: 100 + 2 * x }));
+
+    expect(fitSlope(points)).toEqual({ slope: 2, upper: 2 });
+  });
+
+  it("has a bound above it where the readings scatter", () => {
+    const { slope, upper } = fitSlope([1, -1, -1, 1, 1, -1, -1, 1].map((y, x) => ({ x, y })));
+
+    expect(slope).toBe(0);
+    expect(upper).toBeCloseTo(0.346, 3);
+  });
+});
