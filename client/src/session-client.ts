@@ -166,7 +166,8 @@ class AuthorityClient implements SessionClient {
   ): Promise<Validation> {
     if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
     this.#core.watch.start();
-    return (await this.#core.validator.answer(token, options, this.#scope)).validation;
+    const answered = this.#core.validator.answer(token, options, this.#scope);
+    return (answered instanceof Promise ? await answered : answered).validation;
   }
 
   async validateAnyTenant(

@@ -1,3 +1,5 @@
+import { performance } from "node:perf_hooks";
+
 /** The longest delay of a timer, in ms: Node runs one with a longer delay at once. */
 export const TIMER_MAX_MS = 2 ** 31 - 1;
 

@@ -22,6 +22,15 @@ export function instantOf(clock: Clock): Instant {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
+/** An instant that is written over, so that a long-lived record keeps no new object alive. */
+export type MovingInstant = { -readonly [Name in keyof Instant]: Instant[Name] };
+
+/** Writes one instant over another. */
+export function moveInstant(moving: MovingInstant, to: Instant): void {
+  moving.monotonicMs = to.monotonicMs;
+  moving.wallMs = to.wallMs;
+}
+
 /** Computes the ms since `sentAt`: never too few, and infinite if they cannot be known. */
 export function ageMs(sentAt: Instant, now: Instant): number {
   const wallElapsedMs = now.wallMs - sentAt.wallMs;

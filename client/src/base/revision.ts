@@ -24,6 +24,13 @@ export function compareRevisions(a: Revision, b: Revision): number {
   return a.generation === b.generation ? a.sequence - b.sequence : a.generation - b.generation;
 }
 
+/** True if two revisions are the same place of the same partition, or both are missing. */
+export function isSameRevision(a: Revision | undefined, b: Revision | undefined): boolean {
+  return (
+    a?.partition === b?.partition && a?.generation === b?.generation && a?.sequence === b?.sequence
+  );
+}
+
 /** Returns the later of two revisions of one partition; `b` if there is no `a`. */
 export function laterRevision(a: Revision | undefined, b: Revision): Revision {
   return a === undefined || compareRevisions(b, a) > 0 ? b : a;
@@ -31,5 +38,7 @@ export function laterRevision(a: Revision | undefined, b: Revision): Revision {
 
 /** Returns the partition that a session id names. The id has been parsed before. */
 export function partitionOf(sessionId: string): number {
-  return Number.parseInt(sessionId.slice(0, 2), 16);
+  // Its second character is a hex digit, `0-9a-f`. Every hit asks, and `parseInt` is slow.
+  const code = sessionId.charCodeAt(1);
+  return code < 0x61 ? code - 0x30 : code - 0x61 + 10;
 }

@@ -96,7 +96,6 @@ export function sessionIdOf(token: string): string | undefined {
 /**
  * Returns the session id that a token names, like `sessionIdOf`, but as a slice
  * that shares the token's memory. It may be looked up by and must never be kept.
- * Without the copy, an answer from memory is faster.
  */
 export function sessionIdIn(token: string): string | undefined {
   if (!hasTokenShape(token)) return undefined;
@@ -130,6 +129,19 @@ export function isSessionId(text: string): boolean {
  */
 export function tokenDigest(token: string): string {
   return crypto.hash("sha256", token, "hex");
+}
+
+/**
+ * Computes the digest as it is kept in memory: a character for each byte, which is faster to make
+ * than hex and half as long. Undefined for a text that has not the length of a token.
+ */
+export function keptDigest(text: string): string | undefined {
+  return text.length === TOKEN_LENGTH ? crypto.hash("sha256", text, "binary") : undefined;
+}
+
+/** Turns a digest as it is kept into that of `tokenDigest`. */
+export function toHexDigest(kept: string): string {
+  return Buffer.from(kept, "binary").toString("hex");
 }
 
 // A loop and not a regular expression: the engine keeps the last text that an expression matched

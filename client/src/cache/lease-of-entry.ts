@@ -11,7 +11,7 @@ import { isBelow } from "./verdict.js";
 
 /** Returns the newer lease of an entry: its own question's, or that of a Sync that covers it. */
 export function leaseOf(entry: Entry, state: PartitionState, now: Instant): Lease {
-  const own = { sentAt: entry.sentAt, grantedMs: entry.grantedMs };
+  const own: Lease = entry;
   const { lease } = state;
   if (lease === undefined || !state.covers(entry.facts.asOf)) return own;
   return ageMs(lease.sentAt, now) < ageMs(entry.sentAt, now) ? lease : own;

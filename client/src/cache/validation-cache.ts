@@ -128,6 +128,11 @@ export class ValidationCache {
     return this.#entries.values();
   }
 
+  /** Finds the entry of a token, nearly always. Only `hit` and `stale` tell if it may be used. */
+  entryOfDigest(digest: string): Entry | undefined {
+    return this.#entries.ofDigest(digest);
+  }
+
   /** Returns what has been applied, at most one revision for a partition. */
   position(): readonly Revision[] {
     return this.#log.position();
@@ -261,7 +266,8 @@ export class ValidationCache {
       sentAt: question.sentAt,
       sentTick: question.tick,
       grantedMs: this.#grantedMs(reply.maxStalenessMs),
-      lastHitWallMs: undefined,
+      lastHitWallMs: Number.NEGATIVE_INFINITY,
+      renewal: 0,
     });
     return undefined;
   }

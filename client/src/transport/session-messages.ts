@@ -1,6 +1,7 @@
 import * as wire from "@coatcheck/proto";
 
 import { toSessionAuthorityError, unusableReply } from "../base/errors.js";
+import { isSameRevision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
 import type { BatchReply, ValidateCall } from "../base/validate-call.js";
 import type { Naming } from "./owned-session.js";
@@ -61,11 +62,13 @@ export function fromValidateResponse(
 ): ValidationReply {
   const outcome = fromOutcome(response.outcome);
   const hasSession = outcome === "valid" && call.followed === undefined;
+  const issued = fromOptionalRevision(response.issued);
+  const family = fromOptionalRevision(response.tokenFamily);
   return {
     outcome,
     session: hasSession ? fromSession(response.session) : undefined,
     asOf: fromOptionalRevision(response.asOf),
-    issued: fromOptionalRevision(response.issued),
+    issued,
     validForMs: fromDuration(response.validFor, 0),
     superseded: response.superseded,
     authenticationAgeMs:
@@ -74,7 +77,8 @@ export function fromValidateResponse(
         : fromDuration(response.authenticationAge, 0),
     cacheable: response.cacheable,
     maxStalenessMs: fromDuration(response.maxStaleness, 0),
-    tokenFamily: fromOptionalRevision(response.tokenFamily),
+    // Most sessions are of their first family, and an entry keeps one object for both.
+    tokenFamily: isSameRevision(family, issued) ? issued : family,
     recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
     ended: fromSessionEnd(response.ended),
   };

@@ -1,7 +1,13 @@
 import type * as wire from "@coatcheck/proto";
 
 import { SessionAuthorityError, unusableReply } from "../base/errors.js";
-import type { AttributeVersion, Session, SessionEnd } from "../base/session.js";
+import type {
+  AttributeVersion,
+  BindingPolicy,
+  Device,
+  Session,
+  SessionEnd,
+} from "../base/session.js";
 import { fromBindingMode, fromEntity, fromReason, fromState } from "./wire-enums.js";
 import { fromTimestamp } from "./wire-values.js";
 
@@ -43,26 +49,34 @@ export function fromSession(session: wire.Session | undefined): CompleteSession 
     policy: session.policy,
     clientId: session.clientId,
     origin: session.origin,
-    device: Object.freeze({
-      id: device?.id ?? "",
-      name: device?.name ?? "",
-      ipAddress: device?.ipAddress ?? "",
-      userAgent: device?.userAgent ?? "",
-    }),
-    bindingPolicy: Object.freeze({
-      ipAddress: fromBindingMode(bindingPolicy?.ipAddress),
-      userAgent: fromBindingMode(bindingPolicy?.userAgent),
-      deviceId: fromBindingMode(bindingPolicy?.deviceId),
-      ipPrefixV4: bindingPolicy?.ipPrefixV4 ?? 0,
-      ipPrefixV6: bindingPolicy?.ipPrefixV6 ?? 0,
-    }),
+    device: fromDevice(device),
+    bindingPolicy: fromBindingPolicy(bindingPolicy),
     aal: session.aal,
-    amr: Object.freeze([...session.amr]),
+    amr: session.amr.length === 0 ? NO_METHODS : Object.freeze([...session.amr]),
     actor: session.actor,
-    attributes: new FrozenMap(session.attributes),
+    attributes: session.attributes.size === 0 ? NO_ATTRIBUTES : new FrozenMap(session.attributes),
     replacesSessionId: session.replacesSessionId,
     ended: fromSessionEnd(session.ended),
   });
+}
+
+function fromDevice(device: wire.Session["device"]): Device {
+  if (device === undefined) return NO_DEVICE;
+  const { id, name, ipAddress, userAgent } = device;
+  const isEmpty = id === "" && name === "" && ipAddress === "" && userAgent === "";
+  return isEmpty ? NO_DEVICE : Object.freeze({ id, name, ipAddress, userAgent });
+}
+
+function fromBindingPolicy(policy: wire.Session["bindingPolicy"]): BindingPolicy {
+  const read = {
+    ipAddress: fromBindingMode(policy?.ipAddress),
+    userAgent: fromBindingMode(policy?.userAgent),
+    deviceId: fromBindingMode(policy?.deviceId),
+    ipPrefixV4: policy?.ipPrefixV4 ?? 0,
+    ipPrefixV6: policy?.ipPrefixV6 ?? 0,
+  };
+  const isOff = Object.values(read).every((value) => value === "off" || value === 0);
+  return isOff ? NO_BINDING : Object.freeze(read);
 }
 
 /** Reads a history. An authority of before sends none, which does not say that it is empty. */
@@ -107,3 +121,15 @@ class FrozenMap extends Map<string, string> {
     if (this.#frozen) throw new TypeError("Cannot change the attributes of a session: call update");
   }
 }
+
+// Sessions share the parts that are empty, which would be a fifth of a cached one.
+const NO_ATTRIBUTES = Object.freeze(new FrozenMap([]));
+const NO_METHODS: readonly string[] = Object.freeze([]);
+const NO_DEVICE: Device = Object.freeze({ id: "", name: "", ipAddress: "", userAgent: "" });
+const NO_BINDING: BindingPolicy = Object.freeze({
+  ipAddress: "off",
+  userAgent: "off",
+  deviceId: "off",
+  ipPrefixV4: 0,
+  ipPrefixV6: 0,
+});

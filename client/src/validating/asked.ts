@@ -1,7 +1,8 @@
 import { keptAddress, keptUserAgent } from "../base/device-bounds.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
-import { sessionIdIn, Token, tokenDigest } from "../base/token.js";
+import { keptDigest, sessionIdIn, Token } from "../base/token.js";
+import type { ValidationCache } from "../cache/validation-cache.js";
 import { readOptions } from "../options/read-options.js";
 import { chooseTenant } from "../options/tenant-choice.js";
 import type { AskedConditions } from "./conditions.js";
@@ -50,7 +51,7 @@ const NO_OPTIONS: ValidateOptions = {};
 export function readCall(
   token: unknown,
   given: ValidateOptions | undefined,
-  scope: TenantScope,
+  { scope, cache }: { readonly scope: TenantScope; readonly cache: ValidationCache },
 ): Asked | Validation {
   const options = given === undefined ? NO_OPTIONS : readOptions(given, VALIDATE);
   const isAny = scope.isAny === true && options.tenantId === undefined;
@@ -58,19 +59,22 @@ export function readCall(
   if (token === undefined || token === null) return { kind: "invalid", outcome: "no-token" };
   const text = Token.charactersOf(token);
   if (text === "") return { kind: "invalid", outcome: "no-token" };
-  const sessionId = text === undefined ? undefined : sessionIdIn(text);
-  if (text === undefined || sessionId === undefined) {
-    return { kind: "invalid", outcome: "malformed" };
-  }
+  const digest = text === undefined ? undefined : keptDigest(text);
+  if (text === undefined || digest === undefined) return { kind: "invalid", outcome: "malformed" };
+  // A text with the digest of an entry is that token: its shape and checksum were checked before.
+  const entry = cache.entryOfDigest(digest);
+  const sessionId = entry?.facts.session.sessionId ?? sessionIdIn(text);
+  if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
   return {
     kind: "asked",
     tenantId,
     token: text,
     sessionId,
-    digest: tokenDigest(text),
+    // The entry's own string is compared by its address from here on.
+    digest: entry?.digest ?? digest,
     followed: undefined,
     touch: options.touch ?? true,
-    conditions: conditionsOf(options),
+    conditions: given === undefined ? undefined : conditionsOf(options),
     minRevision: options.minRevision,
     staleMaxMs: options.maxStaleOnErrorMs ?? 0,
     signal: options.signal,

@@ -24,6 +24,7 @@ export type ConditionVerdict =
     };
 
 const NO_FIELDS: readonly BindingField[] = [];
+const MET: ConditionVerdict = { kind: "met", bindingWarnings: NO_FIELDS };
 
 /**
  * Checks facts in the authority's order: audience, binding, assurance, age. All of
@@ -36,7 +37,7 @@ export function checkConditions(
   asked: AskedConditions | undefined,
   ageMs: number,
 ): ConditionVerdict {
-  if (asked === undefined) return { kind: "met", bindingWarnings: NO_FIELDS };
+  if (asked === undefined) return MET;
   const { session } = facts;
   const { audienceClientIds } = asked;
   if (audienceClientIds.length > 0 && !audienceClientIds.includes(session.clientId)) {

@@ -1,8 +1,15 @@
 import type { Clock, Timer } from "../base/clock.js";
 import { toSessionAuthorityError } from "../base/errors.js";
-import { ageMs, instantOf, type Instant } from "../base/instant.js";
+import {
+  ageMs,
+  instantOf,
+  moveInstant,
+  type Instant,
+  type MovingInstant,
+} from "../base/instant.js";
 import { retryAfterMsOf } from "../base/retry-after.js";
 import type { Session } from "../base/session.js";
+import { toHexDigest } from "../base/token.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { SessionUse, Transport } from "../transport/transport.js";
 import type { ValidationCounters } from "./validation-counters.js";
@@ -25,7 +32,7 @@ interface TouchReporterOptions {
 interface Use {
   readonly tenantId: string;
   readonly digest: string;
-  at: Instant;
+  readonly at: MovingInstant;
 }
 
 /**
@@ -51,10 +58,10 @@ export class TouchReporter {
     if (this.#isClosed) return;
     const known = this.#waiting.get(sessionId);
     if (known?.digest === digest) {
-      known.at = at;
+      moveInstant(known.at, at);
       return;
     }
-    this.#waiting.set(sessionId, { tenantId, digest, at });
+    this.#waiting.set(sessionId, { tenantId, digest, at: { ...at } });
     this.#dropOldest();
     this.#timer ??= this.#options.clock.setTimer(this.#options.flushMs, () => {
       this.flushSoon();
@@ -121,7 +128,7 @@ export class TouchReporter {
       const age = ageMs(use.at, now);
       // An age that cannot be known is reported as none: early by at most one interval.
       const idleForMs = Number.isFinite(age) ? age : 0;
-      return { tenantId, sessionId, digest: use.digest, idleForMs };
+      return { tenantId, sessionId, digest: toHexDigest(use.digest), idleForMs };
     });
     try {
       const outcomes = await transport.touch(items, { deadlineMs });

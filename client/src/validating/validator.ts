@@ -94,21 +94,21 @@ export class Validator {
     options: ValidateOptions | undefined,
     scope: TenantScope,
   ): Answered | undefined {
-    const asked = readCall(token, options, scope);
+    const asked = readCall(token, options, { scope, cache: this.#parts.cache });
     if (asked.kind !== "asked") return { validation: asked };
     return this.#fromMemory(asked, instantOf(this.#clock));
   }
 
-  /** Answers one token from memory or by asking. It rejects for a programmer's error alone. */
-  async answer(
+  /** Answers one token at once from memory, or by asking. It throws for a programmer's error alone. */
+  answer(
     token: unknown,
     options: ValidateOptions | undefined,
     scope: TenantScope,
-  ): Promise<Answered> {
-    const asked = readCall(token, options, scope);
+  ): Answered | Promise<Answered> {
+    const asked = readCall(token, options, { scope, cache: this.#parts.cache });
     if (asked.kind !== "asked") return { validation: asked };
     if (asked.staleMaxMs > 0) this.#parts.watch.noteStaleAllowed();
-    return await this.#answer(asked);
+    return this.#answer(asked);
   }
 
   /** Answers for a followed session: live, and of the same token family, or not. */
@@ -116,11 +116,11 @@ export class Validator {
     return await this.#answer(askFollowed(followed, minRevision));
   }
 
-  async #answer(asked: Asked): Promise<Answered> {
+  #answer(asked: Asked): Answered | Promise<Answered> {
     const known = this.#fromMemory(asked, instantOf(this.#clock));
     if (known !== undefined) return known;
     this.#parts.counters.misses += 1;
-    return await this.#fromAuthority(asked);
+    return this.#fromAuthority(asked);
   }
 
   #fromMemory(asked: Asked, now: Instant): Answered | undefined {
@@ -146,7 +146,7 @@ export class Validator {
         superseded: facts.superseded,
         bindingWarnings: verdict.bindingWarnings,
       },
-      grounds: { facts, sentAt: hit.entry.sentAt },
+      grounds: hit.entry,
     };
   }
 

@@ -7,6 +7,8 @@
 const IGNORED = new Set<string>([
   // Shown to operators.
   ...["$lastHeardAt", "$lateAccepts", "lastHitWallMs", "counters", "identity"],
+  // The order in a cache that is never full, and an index that only the reading of tokens uses.
+  ...["renewal", "$renewals", "$byDigest"],
   // Names and instants that events and sessions carry along.
   ...["eventId", "atMs", "revokedAtMs", "end", "ended", "reason", "initiatingEntity"],
   // The same for a whole run, and the parts that the state is not in.
