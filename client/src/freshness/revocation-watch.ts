@@ -134,6 +134,8 @@ export class RevocationWatch {
    * fail for a cause that does not heal by itself: those of before the call say nothing any more.
    */
   async ready(signal: AbortSignal | undefined): Promise<void> {
+    // Sync has a connection of its own: without this, the first request would wait for a handshake.
+    this.#options.transport.connect?.();
     this.start();
     const { lasting: before } = this.#failures;
     while (!this.#isReady()) {

@@ -128,6 +128,9 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
       endStream = stream.end;
       return stream;
     },
+    connect: () => {
+      sessions.connect();
+    },
     close: () => {
       for (const channel of [sessions, syncs, streams]) channel.close();
       open.endAll();

@@ -77,6 +77,8 @@ export class RedialingChannel<Client extends Dialled> {
   /** The dials on their way, oldest first, and the timer of the next one. */
   readonly #dials: Client[] = [];
   #nextDial: Timer | undefined;
+  /** True from `connect` until the first call. */
+  #isEarly = false;
   #isClosed = false;
 
   constructor(options: RedialingChannelOptions<Client>) {
@@ -89,11 +91,18 @@ export class RedialingChannel<Client extends Dialled> {
     return this.#client;
   }
 
+  /** Connects before the first call, which then waits for no handshake. */
+  connect(): void {
+    this.#isEarly = !this.#isClosed && this.#calledAtMs === Number.NEGATIVE_INFINITY;
+    if (this.#isEarly) this.#client.getChannel().getConnectivityState(true);
+  }
+
   /** Starts a call. */
   call(): ChannelCall<Client> {
     const client = this.#client;
     const sentAtMs = this.#options.clock.monotonicMs();
     this.#calledAtMs = sentAtMs;
+    this.#isEarly = false;
     return {
       client,
       ended: (peer, error) => {
@@ -114,12 +123,14 @@ export class RedialingChannel<Client extends Dialled> {
    * any other peer.
    */
   answeredElsewhere(peer: string, sentAtMs: number): void {
+    if (this.#isEarly && this.#hasFailed()) this.#connectAnew();
     const sinceMs = this.#silentSinceMs.get(peer);
     if (sinceMs !== undefined && sentAtMs >= sinceMs) this.#redial();
   }
 
   /** Dials again if the channel is in use and has heard nothing since `sinceMs`. */
   redialUnlessHeardSince(sinceMs: number): void {
+    if (this.#isEarly) this.#connectAnew();
     if (this.#calledAtMs > Number.NEGATIVE_INFINITY && this.#heardAtMs < sinceMs) this.#redial();
   }
 
@@ -133,6 +144,17 @@ export class RedialingChannel<Client extends Dialled> {
     this.#isClosed = true;
     this.#stopDialling();
     this.#client.close();
+  }
+
+  #hasFailed(): boolean {
+    const state = this.#client.getChannel().getConnectivityState(false);
+    return state === connectivityState.TRANSIENT_FAILURE;
+  }
+
+  /** Replaces an early connection from an outage, on which the first call after it would fail. */
+  #connectAnew(): void {
+    this.replace();
+    this.connect();
   }
 
   #answered(peer: string, sentAtMs: number): void {

@@ -328,6 +328,8 @@ export interface Transport {
   /** Asks for a Sync, without retries: the caller asks again, and counts the lease from then. */
   sync(call: SyncCall, options: CallOptions): Promise<SyncReply>;
   watch(call: WatchCall, listener: WatchListener): WatchStream;
+  /** Opens the connection for calls before the first is made, and does not wait for it. */
+  connect?(): void;
   /** Closes the transport. Calls in flight reject. */
   close(): void;
 }
