@@ -51,14 +51,8 @@ export class Lanes<Item extends LaneItem> {
   add(partition: number, item: Item): void {
     const lane = (this.#lanes[partition] ??= { waiting: [], underWay: 0, timer: undefined });
     const count = lane.waiting.push(item);
-    if (count === (lane.underWay === 0 ? 1 : ITEMS_MAX)) {
-      // Before any I/O or timer, and with what the running code still adds.
-      queueMicrotask(() => {
-        this.#flush(lane);
-      });
-    } else if (lane.underWay > 0) {
-      this.#flushLater(lane);
-    }
+    if (count === (lane.underWay === 0 ? 1 : ITEMS_MAX)) this.#flushSoon(lane);
+    else if (lane.underWay > 0) this.#flushLater(lane);
   }
 
   #flush(lane: Lane<Item>): void {
@@ -69,10 +63,21 @@ export class Lanes<Item extends LaneItem> {
       this.#count(lane, items.length);
       this.#send(items, () => {
         this.#count(lane, -items.length);
-        this.#flush(lane);
+        if (lane.waiting.length > 0) this.#flushSoon(lane);
       });
     }
     if (lane.waiting.length > 0) this.#flushLater(lane);
+  }
+
+  /**
+   * Flushes in this turn of the event loop. A client at rest does so as soon as the running code
+   * returns; a busy one at the turn's end, with the questions of all requests that the turn read.
+   */
+  #flushSoon(lane: Lane<Item>): void {
+    const defer = this.#underWay === 0 ? queueMicrotask : setImmediate;
+    defer(() => {
+      this.#flush(lane);
+    });
   }
 
   #flushLater(lane: Lane<Item>): void {

@@ -69,7 +69,7 @@ export interface SessionClientOptions {
   readonly maxStalenessMs?: number;
   /**
    * The number of sessions to keep in memory, 0 to 10,000,000. Each takes about
-   * 2 KB, and as much again once it is revoked. 0 keeps none.
+   * 1 KB beside its attributes and device, and a record once it is revoked. 0 keeps none.
    *
    * @default 100_000
    */

@@ -142,6 +142,7 @@ export class RedialingChannel<Client extends Dialled> {
   /** Closes the channel, for good. */
   close(): void {
     this.#isClosed = true;
+    this.#isEarly = false;
     this.#stopDialling();
     this.#client.close();
   }

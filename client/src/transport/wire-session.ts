@@ -122,7 +122,7 @@ class FrozenMap extends Map<string, string> {
   }
 }
 
-// Sessions share the parts that are empty, which would be a fifth of a cached one.
+// Sessions share the parts that are empty: a cache would keep each for every entry.
 const NO_ATTRIBUTES = Object.freeze(new FrozenMap([]));
 const NO_METHODS: readonly string[] = Object.freeze([]);
 const NO_DEVICE: Device = Object.freeze({ id: "", name: "", ipAddress: "", userAgent: "" });

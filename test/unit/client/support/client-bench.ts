@@ -36,9 +36,11 @@ interface Bench extends AsyncDisposable {
 }
 
 /** Creates a client that is ready, with its stream open at the beginning of the log. */
-export async function createBench(options: Partial<SessionClientOptions> = {}): Promise<Bench> {
+export async function createBench(
+  options: Partial<SessionClientOptions> = {},
+  transport = new FakeTransport(),
+): Promise<Bench> {
   const clock = new ManualClock();
-  const transport = new FakeTransport();
   const client = createSessionClient({
     target: "",
     tenantId: "acme",

@@ -48,7 +48,7 @@ export function failed(reason: FailureReason, retryAfterMs?: number): SessionAut
 }
 
 /** A promise and its ends. */
-function pending<T>(): Pending<T> {
+export function pending<T>(): Pending<T> {
   let ends: Omit<Pending<T>, "promise"> | undefined;
   const promise = new Promise<T>((resolve, reject) => {
     ends = { resolve, reject };

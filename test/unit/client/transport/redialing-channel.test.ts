@@ -28,6 +28,10 @@ class FakeClient {
     };
   }
 
+  fail(): void {
+    this.#moveTo(connectivityState.TRANSIENT_FAILURE);
+  }
+
   shakeHands(): void {
     this.#moveTo(connectivityState.CONNECTING);
     this.#moveTo(connectivityState.READY);
@@ -82,6 +86,21 @@ function closedOnes(opened: readonly FakeClient[]): boolean[] {
 }
 
 describe("a redialing channel", () => {
+  it("carries no outage from before its first call into that call", () => {
+    const { channel, opened, answer } = createChannel();
+    channel.connect();
+    channel.answeredElsewhere("a", 0);
+    expect(closedOnes(opened)).toEqual([false]);
+    channel.client.fail();
+    channel.answeredElsewhere("a", 0);
+    channel.redialUnlessHeardSince(0);
+    expect(closedOnes(opened)).toEqual([true, true, false]);
+    answer();
+    channel.client.fail();
+    channel.answeredElsewhere("a", 0);
+    expect(opened).toHaveLength(3);
+  });
+
   it("is dialled again after two calls in a row that one peer let run out", () => {
     const { clock, channel, opened, letRunOut, replacedSinceMs } = createChannel();
     letRunOut();

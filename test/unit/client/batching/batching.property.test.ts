@@ -1,0 +1,125 @@
+// The schedules of `test/schedules` drive the cache alone. These drive a whole client, with its
+// lanes and shared questions, through calls that are late, fail, or are overtaken by revocations.
+
+import type { ValidationReply } from "#client/base/session.js";
+import { sessionIdOf } from "#client/base/token.js";
+import type { BatchReply, ValidateCall } from "#client/base/validate-call.js";
+import type { Validation } from "#client/validating/validation.js";
+import { describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../support/manual-clock.js";
+import { pick, seededRandom } from "../../../support/seeded-random.js";
+import { tokenIn, yesTo } from "../support/batching-bench.js";
+import { createBench } from "../support/client-bench.js";
+import { failed, FakeTransport } from "../support/fake-transport.js";
+import { L_MS, range, reply, rev, revoked } from "../support/fixtures.js";
+
+const SEED = Number(process.env["COATCHECK_TEST_SEED"] ?? Date.now() % 2 ** 31);
+const SCHEDULES = 100;
+const STEPS = 60;
+const TOKENS = Array.from({ length: 24 }, (_, index) => tokenIn(0, index));
+const DELAYS_MS = [0, 0, 1, 2, 4, 6, 40, 400, 2_000];
+const FAILURES = [failed("unreachable"), failed("internal"), failed("rate-limited", 20)];
+
+/** An authority behind a network that keeps no deadline. */
+class SlowAuthority extends FakeTransport {
+  readonly ends = new Map<string, { atMs: number; isTold: boolean }>();
+  clock = new ManualClock();
+  batched = 0;
+  readonly #random: () => number;
+
+  constructor(random: () => number) {
+    super();
+    this.#random = random;
+  }
+
+  override async validate(call: ValidateCall): Promise<ValidationReply> {
+    return await this.#exchange(() => this.#answer(call));
+  }
+
+  async validateBatch(calls: readonly ValidateCall[]): Promise<BatchReply> {
+    this.batched += calls.length;
+    return await this.#exchange(() => calls.map((call) => this.#failure() ?? this.#answer(call)));
+  }
+
+  /** Revokes a token. The stream loses half of the events. */
+  end(token: string): void {
+    if (this.ends.has(token)) return;
+    const isTold = this.#random() < 0.5;
+    const { size } = this.ends.set(token, { atMs: this.clock.monotonicMs(), isTold });
+    const target = { kind: "session", sessionId: sessionIdOf(token) ?? "" } as const;
+    const events = [revoked(rev(size), { target })];
+    if (isTold) this.say({ kind: "batch", ranges: [range(size - 1, size)], events });
+  }
+
+  #answer(call: ValidateCall): ValidationReply {
+    if (!this.ends.has(call.token)) return yesTo(call, this.ends.size);
+    return reply({ outcome: "revoked", session: undefined, asOf: rev(this.ends.size) });
+  }
+
+  #failure() {
+    return this.#random() < 0.1 ? pick(this.#random, FAILURES) : undefined;
+  }
+
+  async #exchange<T>(serve: () => T): Promise<T> {
+    await this.#travel();
+    const answer = serve();
+    await this.#travel();
+    const failure = this.#failure();
+    if (failure !== undefined) throw failure;
+    return answer;
+  }
+
+  async #travel(): Promise<void> {
+    await new Promise<void>((resolve) =>
+      this.clock.setTimer(pick(this.#random, DELAYS_MS), resolve),
+    );
+  }
+}
+
+/** Names what is wrong with an answer that is given now; undefined if nothing is. */
+function faultOf({ ends, clock }: SlowAuthority, token: string, answer: Validation) {
+  const end = ends.get(token);
+  if (answer.kind === "invalid" && end === undefined) return "a live session was refused";
+  if (answer.kind !== "valid") return undefined;
+  if (answer.session.sessionId !== sessionIdOf(token)) return "the answer is another's";
+  if (answer.ageMs > L_MS) return "the proof is older than the bound";
+  if (end === undefined) return undefined;
+  if (end.isTold) return "the end was known";
+  return clock.monotonicMs() - answer.ageMs > end.atMs
+    ? "the proof is older than it says"
+    : undefined;
+}
+
+describe("the promise with batches", () => {
+  it("holds under every schedule, and every caller is answered (R1, P-112)", async () => {
+    const random = seededRandom(SEED);
+    const seen = { batched: 0, valid: 0, invalid: 0, unavailable: 0, stale: 0 };
+    for (let schedule = 0; schedule < SCHEDULES; schedule += 1) {
+      const authority = new SlowAuthority(random);
+      await using bench = await createBench({}, authority);
+      const { client, clock } = bench;
+      authority.clock = clock;
+      authority.syncAt = undefined;
+      const faults: Promise<string | undefined>[] = [];
+      for (let step = 0; step < STEPS; step += 1) {
+        if (random() < 0.3) authority.end(pick(random, TOKENS));
+        for (const token of TOKENS.filter(() => random() < 0.15)) {
+          const fault = client.validate(token).then((answer) => {
+            seen[answer.kind] += 1;
+            return faultOf(authority, token, answer);
+          });
+          faults.push(fault);
+        }
+        await clock.advanceAsync(pick(random, DELAYS_MS));
+      }
+      await clock.advanceAsync(10 * L_MS);
+      expect(client.status().inFlight, `seed ${SEED}`).toBe(0);
+      expect((await Promise.all(faults)).filter(Boolean), `seed ${SEED}`).toEqual([]);
+      seen.batched += authority.batched;
+    }
+    expect(Math.min(seen.batched, seen.valid, seen.invalid, seen.unavailable)).toBeGreaterThan(
+      SCHEDULES,
+    );
+  });
+});
