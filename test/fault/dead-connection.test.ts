@@ -28,8 +28,9 @@ beforeEach(async () => {
   proxy = await startCutProxy({ targetPort: authority.port });
   issuer = createService(authority.address);
   service = createService(proxy.address);
-  await service.ready({ signal: AbortSignal.timeout(60_000) });
-  await eventually(() => service.status().isStreaming);
+  // Started without `ready`, so that the connection for calls is the last to be opened.
+  service.peek(undefined);
+  await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
 });
 
 afterEach(async () => {

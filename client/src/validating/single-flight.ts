@@ -1,8 +1,9 @@
 import type { ValidationReply } from "../base/session.js";
 import type { Question } from "../cache/verdict.js";
 
-/** The last handover of a validation to the transport (P-112). */
+/** The key of a validation, and its last handover to the transport (P-112). */
 export interface Sending {
+  readonly key: string;
   /** Undefined while it waits for its batch. */
   question: Question | undefined;
 }
@@ -44,8 +45,8 @@ export class SingleFlight {
   }
 
   /** Lets others join; a later flight of the same token takes the place of an earlier one. */
-  add(key: string, flight: Flight): void {
-    this.#flights.set(key, flight);
+  add(flight: Flight): void {
+    this.#flights.set(flight.sending.key, flight);
   }
 
   /** Counts a flight, from its start until `ended`. */
@@ -54,7 +55,8 @@ export class SingleFlight {
   }
 
   /** Notes that the reply of a flight settled. */
-  ended(key: string, sending: Sending): void {
+  ended(sending: Sending): void {
+    const { key } = sending;
     this.#count -= 1;
     if (this.#flights.get(key)?.sending === sending) this.#flights.delete(key);
   }

@@ -164,10 +164,11 @@ export class Validator {
   }
 
   async #fromAuthority(asked: Asked): Promise<Answered> {
+    const key = keyOf(asked);
     for (let questions = 1; ; questions += 1) {
-      const refusal = this.#held.find(keyOf(asked));
+      const refusal = this.#held.find(key);
       if (refusal !== undefined) return this.#unanswered(asked, refusal);
-      const flight = this.#board(asked);
+      const flight = this.#board(asked, key);
       if (flight === undefined) return this.#unanswered(asked, tooManyCalls());
       const outcome = await settled(flight.arrival, asked.signal);
       if (outcome.kind === "failed") return this.#unanswered(asked, outcome.error);
@@ -217,16 +218,16 @@ export class Validator {
   }
 
   /** Joins the flight of this token, or starts one; undefined if too many are on their way. */
-  #board(asked: Asked): Flight | undefined {
+  #board(asked: Asked, key: string): Flight | undefined {
     const { cache, options } = this.#parts;
-    const known = this.#flights.find(keyOf(asked), (question) => cache.isJoinable(question));
+    const known = this.#flights.find(key, (question) => cache.isJoinable(question));
     if (known !== undefined && asked.minRevision === undefined) return known;
     if (this.#flights.count >= options.inFlightMax) return undefined;
-    const sending: Sending = { question: undefined };
+    const sending: Sending = { key, question: undefined };
     // A call with conditions is a use only once they are known to be met.
     const touch = asked.touch && asked.conditions === undefined;
     const flight = { sending, touch, arrival: this.#fly(asked, sending, touch) };
-    this.#flights.add(keyOf(asked), flight);
+    this.#flights.add(flight);
     return flight;
   }
 
@@ -253,10 +254,10 @@ export class Validator {
       this.#parts.onAnswer(question, reply);
       return { question, reply };
     } catch (thrown) {
-      this.#held.note(keyOf(asked), toSessionAuthorityError(thrown));
+      this.#held.note(sending.key, toSessionAuthorityError(thrown));
       throw thrown;
     } finally {
-      this.#flights.ended(keyOf(asked), sending);
+      this.#flights.ended(sending);
     }
   }
 
