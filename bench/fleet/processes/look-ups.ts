@@ -1,7 +1,7 @@
-// One service that finds the same sessions in each of six ways, and checks each answer.
+// One service that finds the same sessions in several ways, and checks each answer.
 
 import assert from "node:assert/strict";
-import { hash } from "node:crypto";
+import { createHash, hash } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { seedSessions, TENANT } from "../../core/seed.js";
@@ -34,6 +34,11 @@ const rivals = await openLookUps(
 const PASSES = {
   "SHA-256 + Map.get"() {
     for (const each of sessions) assert(byDigest.get(hash("sha256", each.token)) === each);
+  },
+  "createHash + Map.get"() {
+    for (const each of sessions) {
+      assert(byDigest.get(createHash("sha256").update(each.token).digest("hex")) === each);
+    }
   },
   peek() {
     for (const each of sessions) assert(accepts(sdk.peek(each.token), each));

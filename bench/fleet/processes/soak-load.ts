@@ -10,7 +10,7 @@ import { paced } from "../load.js";
 import { accepts, openSdk } from "../sdk.js";
 import { answerCalls } from "./answer-calls.js";
 
-const [address = ""] = process.argv.slice(2);
+const [address = "", livesPerSecond] = process.argv.slice(2);
 const residents = await seedSessions(address, 100);
 // Tables this small are full before the warm-up ends, so what grows after it is a leak.
 const writer = await openSdk(address, { cacheEntriesMax: 500 });
@@ -59,7 +59,7 @@ answerCalls(calls);
 
 // Few at a time: a burst after a stall of the machine would look like growth.
 await Promise.all([
-  paced({ count: Infinity, perSecond: 20, width: 4 }, live),
+  paced({ count: Infinity, perSecond: Number(livesPerSecond), width: 24 }, live),
   paced({ count: Infinity, perSecond: 10, width: 1 }, validateResidents),
   paced({ count: Infinity, perSecond: 2, width: 1 }, comeAndGo),
 ]);

@@ -14,6 +14,8 @@ import { attributesOf, DEVICE } from "../../lib/own-redis.js";
 
 /** The share of the readings that is left out: code is compiled and bounded tables fill. */
 const WARM_UP_SHARE = 1 / 3;
+/** The sessions that are created, rotated and revoked in a second. */
+const LIVES_PER_SECOND = 20;
 
 export const scenario: Scenario = {
   question: "Does memory grow in ten minutes of load, and what is left of a session in Redis then?",
@@ -49,7 +51,7 @@ async function soak(bench: Bench): Promise<Required<Findings>> {
     limits: { watch_ring_events: 256 },
     nodeArgs: MEMORY_FLAGS,
   });
-  const options = { args: [address], nodeArgs: MEMORY_FLAGS };
+  const options = { args: [address, String(LIVES_PER_SECOND)], nodeArgs: MEMORY_FLAGS };
   const load = await startRemote<SoakLoad>(bench, "soak-load", options);
   const startMs = performance.now();
   const readings: { minute: number; server: Memory; SDK: Memory }[] = [];
@@ -89,8 +91,8 @@ async function soak(bench: Bench): Promise<Required<Findings>> {
       },
     ],
     notes: [
-      `${lives} sessions were created, rotated and revoked, and checked by a second SDK after each step. ${validations} other validations were right, and ${watchers} SDKs came, heard of a revocation and went. ${unavailable} answers were "unavailable", and were asked for again.`,
-      "The slope leaves out the first third. Caches of 500 entries and rings of 256 events are full by then.",
+      `${lives} of ${(LIVES_PER_SECOND * turns * intervalMs) / 1000} planned sessions were created, rotated and revoked, and checked by a second SDK after each step. ${validations} other validations were right, and ${watchers} SDKs came, heard of a revocation and went. ${unavailable} answers were "unavailable", and were asked for again.`,
+      "The slope leaves out the first third. Caches of 500 entries and rings of 256 events are full by then, if the machine kept up with the plan.",
     ],
   };
 }

@@ -26,6 +26,7 @@ export const scenario: Scenario = {
       validate: side("validate"),
       "SHA-256 + Map.get": side("SHA-256 + Map.get"),
       peek: side("peek"),
+      "createHash + Map.get": side("createHash + Map.get"),
       "jose EdDSA": side("jose EdDSA"),
       "node-redis cache": side("node-redis cache"),
       "ioredis GET + PEXPIRE": side("ioredis GET + PEXPIRE", { Redis: redis.pid }),
@@ -38,12 +39,14 @@ export const scenario: Scenario = {
         compare("validate", "SHA-256 + Map.get", { row: "d", atLeast: 0.65 }),
         compare("peek", "SHA-256 + Map.get", { row: "d", atLeast: 0.85 }),
         compare("peek", "jose EdDSA", { row: "e", atLeast: 60 }),
+        compare("peek", "createHash + Map.get", {}),
         compare("peek", "node-redis cache", {}),
         compare("validate", "ioredis GET + PEXPIRE", {}),
         ...throughputFigures(rounds),
       ],
       notes: [
         `One process looks up ${sessions} sessions in turn. Each answer was of the right subject, and neither cache missed.`,
+        "SHA-256 is crypto.hash, the fastest way that Node has; createHash is the usual one.",
         "The others hold what the session was created with, as JSON, and parse it. jose and ioredis, with auto-pipelining, have 300 look-ups in flight.",
       ],
     };

@@ -21,7 +21,7 @@ export const scenario: Scenario = {
       await service.call("renew", batching);
       return await measure(processes, () => service.call("validate", { count, width: 256 }));
     }
-    const rounds = await interleave(bench, 7, {
+    const rounds = await interleave(bench, 5, {
       "batching on": () => validate(true),
       "batching off": () => validate(false),
     });
