@@ -7,7 +7,7 @@ import type { Answer, Calls } from "./processes/answer-calls.js";
 const CALL_MS_MAX = 300_000;
 
 /** A process of the folder `processes`. It takes one call at a time. */
-export interface Remote<Offered extends Calls> {
+interface Remote<Offered extends Calls> {
   readonly child: Child;
   call<Name extends keyof Offered & string>(
     name: Name,
