@@ -1,7 +1,7 @@
 /** The blocks that readings are averaged in: neighbours are not independent, their means nearly are. */
 const BLOCKS = 8;
 /** Student's t for a one-sided 95 % and the 6 degrees of freedom that a line through 8 means has. */
-const T_95 = 1.943;
+const STUDENT_T = 1.943;
 
 interface Point {
   readonly x: number;
@@ -19,7 +19,7 @@ export function fitSlope(points: readonly Point[]): { slope: number; upper: numb
   const spread = sumOf(offsets, ({ x }) => x * x);
   const slope = sumOf(offsets, ({ x, y }) => x * y) / spread;
   const variance = sumOf(offsets, ({ x, y }) => (y - slope * x) ** 2) / (BLOCKS - 2);
-  return { slope, upper: slope + T_95 * Math.sqrt(variance / spread) };
+  return { slope, upper: slope + STUDENT_T * Math.sqrt(variance / spread) };
 }
 
 function meanOf(points: readonly Point[]): Point {

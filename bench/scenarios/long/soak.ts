@@ -12,8 +12,8 @@ import { type SessionBytes, storeSessions } from "../../fleet/session-bytes.js";
 import { fitSlope } from "../../fleet/slope.js";
 import { attributesOf, DEVICE } from "../../lib/own-redis.js";
 
-/** The share of the readings that is left out: code is compiled and bounded tables fill. */
-const WARM_UP_SHARE = 1 / 3;
+/** The share of the readings that is left out: a replica keeps five minutes of events. */
+const WARM_UP_SHARE = 1 / 2;
 /** The sessions that are created, rotated and revoked in a second. */
 const LIVES_PER_SECOND = 20;
 
@@ -44,7 +44,7 @@ export const scenario: Scenario = {
 };
 
 async function soak(bench: Bench): Promise<Required<Findings>> {
-  const [turns, intervalMs] = bench.quick ? [12, 300] : [60, 10_000];
+  const [turns, intervalMs] = bench.quick ? [16, 200] : [60, 10_000];
   const { address, child } = await startAuthority(bench, await startRedis(bench), {
     env: { COATCHECK_MAX_STALENESS: "10s" },
     // The default ring would still be filling at the end.
@@ -92,7 +92,7 @@ async function soak(bench: Bench): Promise<Required<Findings>> {
     ],
     notes: [
       `${lives} of ${(LIVES_PER_SECOND * turns * intervalMs) / 1000} planned sessions were created, rotated and revoked, and checked by a second SDK after each step. ${validations} other validations were right, and ${watchers} SDKs came, heard of a revocation and went. ${unavailable} answers were "unavailable", and were asked for again.`,
-      "The slope leaves out the first third. Caches of 500 entries and rings of 256 events are full by then, if the machine kept up with the plan.",
+      "The slope leaves out the first half, in which a replica gathers the five minutes of events that it keeps for a failover. Caches of 500 entries and rings of 256 events are full by then, if the machine kept up with the plan.",
     ],
   };
 }
