@@ -4,7 +4,7 @@ import { createSessionClient, SessionAuthorityError } from "@coatcheck/client";
 import cookieParser from "cookie-parser";
 import express from "express";
 
-import { serve, storeUrl, work } from "./serve.mjs";
+import { serve, storeUrl, variant, work } from "./serve.mjs";
 
 /* Coatcheck, set up as in client/README.md. Its store is an authority in front of the same Redis. */
 
@@ -13,6 +13,8 @@ const sessions = createSessionClient({
   credentials: "plaintext",
   tenantId: "acme",
   clientName: "shop",
+  // The variants are those that measure speed, where a stall of the machine is no failure.
+  ...(variant !== "" && { deadlineMs: 30_000 }),
 });
 
 const STATUS = { valid: 200, invalid: 401, unavailable: 503 };
@@ -51,5 +53,5 @@ app.post("/logout", async (request, response) => {
   response.clearCookie("session").sendStatus(204);
 });
 
-await sessions.ready();
+if (variant !== "unconnected") await sessions.ready();
 serve(app);
