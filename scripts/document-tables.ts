@@ -309,6 +309,14 @@ function outboundTable(): string {
         `the next one, then all ${wait}`,
       ],
       [
+        "the authority",
+        "[a collector](traces.md), if named",
+        "for traces and for metrics",
+        "within the call's",
+        "10s",
+        "tried again within that time, then dropped and told",
+      ],
+      [
         "`coatcheck doctor`",
         "Redis, `COATCHECK_REDIS_URL`",
         "1",

@@ -19,6 +19,7 @@ import { STALENESS_MIN_MS } from "./options/client-shape.js";
 import { readStatus, type ClientStatus } from "./reporting/client-status.js";
 import { Listeners } from "./reporting/listeners.js";
 import { registerMetrics } from "./reporting/register-metrics.js";
+import { detached } from "./tracing/spans.js";
 import { createGrpcTransport } from "./transport/grpc-transport.js";
 import type { Transport } from "./transport/transport.js";
 import { TenantRefusals } from "./validating/tenant-refusals.js";
@@ -154,11 +155,12 @@ export class ClientCore {
       unprovenMaxMs: options.followUnprovenMaxMs,
       questions: {
         recall: (follower) => validator.recall(follower.token, peekOf(follower), scope),
-        ask: async (follower) => await validator.answer(follower.token, peekOf(follower), scope),
+        ask: async (follower) =>
+          await detached(() => validator.answer(follower.token, peekOf(follower), scope)),
         askFollowed: async (followed, minRevision) =>
-          await validator.answerFollowed(followed, minRevision),
+          await detached(() => validator.answerFollowed(followed, minRevision)),
         read: async ({ tenantId, sessionId }) =>
-          await new Mutations(this.callsOf(tenantId)).get(sessionId, {}),
+          await detached(() => new Mutations(this.callsOf(tenantId)).get(sessionId, {})),
       },
       partitions: () => this.#cache.partitions,
       boundMs: () => this.watch.boundMs,
@@ -175,7 +177,7 @@ export class ClientCore {
       peek: async ({ session: { tenantId, sessionId }, tokenFamily }) => {
         const followed = { sessionId, tokenFamily };
         const call = { tenantId, token: "", followed, touch: false, minRevision: undefined };
-        return await this.#transport.validate(call, { deadlineMs });
+        return await detached(() => this.#transport.validate(call, { deadlineMs }));
       },
       tell: (ended) => {
         this.#endListeners.tell(ended);

@@ -72,6 +72,7 @@ function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptio
     maxStalenessMs: config.maxStalenessMs,
     reflection: config.reflection,
     metricsListen: config.metricsListen,
+    otlp: config.otlp,
     auditPath: config.auditPath,
     noAudit: config.noAudit,
     archivePath: config.archivePath,

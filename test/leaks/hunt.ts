@@ -10,6 +10,7 @@ import { Redis } from "ioredis";
 import { type Child, startChild } from "../support/child.js";
 import { eventually } from "../support/eventually.js";
 import { freePort } from "../support/free-port.js";
+import { type OtlpReceiver, startOtlpReceiver } from "../support/otlp-receiver.js";
 import { scrape } from "../support/prometheus.js";
 import { startRedisServer, type RedisServer } from "../support/redis-server.js";
 import { invoke, SessionApi } from "../support/session-api.js";
@@ -67,7 +68,8 @@ export async function hunt(options: HuntOptions): Promise<Quarry> {
   const { requests, hasTokenInMetadata = true, env = {}, isPlanted = false } = options;
   const redis = await startRedisServer({ config: REDIS_CONFIG });
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-hunt-"));
-  const ground = new Ground(redis, folder);
+  await using receiver = await startOtlpReceiver();
+  const ground = new Ground(redis, folder, receiver);
   try {
     const planted = isPlanted ? formatToken(mintSessionId(0), randomSecret()) : undefined;
     await ground.open(env, planted);
@@ -94,6 +96,7 @@ export async function hunt(options: HuntOptions): Promise<Quarry> {
 class Ground {
   readonly #redis: RedisServer;
   readonly #client: Redis;
+  readonly #receiver: OtlpReceiver;
   readonly #monitorFile: string;
   #monitor: Socket | undefined;
   #authority: Child | undefined;
@@ -103,7 +106,8 @@ class Ground {
   #slowlog = "";
   #metrics = "";
 
-  constructor(redis: RedisServer, folder: string) {
+  constructor(redis: RedisServer, folder: string, receiver: OtlpReceiver) {
+    this.#receiver = receiver;
     this.#redis = redis;
     this.#client = new Redis(redis.url);
     this.#monitorFile = join(folder, "monitor");
@@ -122,6 +126,8 @@ class Ground {
         COATCHECK_DANGEROUS_REDIS: "1",
         COATCHECK_LOG_LEVEL: "debug",
         COATCHECK_AUDIT_FILE: this.#auditFile,
+        ...this.#receiver.env,
+        OTEL_RESOURCE_ATTRIBUTES: planted && `planted=${withDigest(planted)}`,
         ...env,
         PLANTED: planted === undefined ? undefined : withDigest(planted),
       },
@@ -144,6 +150,7 @@ class Ground {
       if (index % SLOWLOG_EVERY < CONCURRENCY) await this.#emptySlowlog();
     }
     await this.#emptySlowlog();
+    await eventually(() => this.#receiver.spans().length > 0);
     this.#metrics = (await scrape(this.#metricsAddress)).text;
   }
 
@@ -172,6 +179,7 @@ class Ground {
     const outside: [name: string, bytes: Buffer][] = [
       ["the log", Buffer.from(log)],
       ["the metrics", Buffer.from(this.#metrics)],
+      ["the export by OTLP", Buffer.from(JSON.stringify(this.#receiver.exports))],
       ["answers and errors", Buffer.from(traces.answers.join("\n"))],
       ["the command line", cmdline],
       ["the audit trail", Buffer.from(audit)],

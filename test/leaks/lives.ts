@@ -132,6 +132,8 @@ async function invokeWith(api: SessionApi, token: string): Promise<unknown> {
   const metadata = new Metadata();
   metadata.set("authorization", `Bearer ${token}`);
   metadata.set("x-session", token);
+  metadata.set("traceparent", `00-${"ab".repeat(16)}-${"cd".repeat(8)}-01`);
+  for (const name of ["tracestate", "baggage"]) metadata.set(name, `token=${token}`);
   return await new Promise((resolve, reject) => {
     api.client.getSession(
       GetSessionRequest.create({ sessionId: "nonsense" }),

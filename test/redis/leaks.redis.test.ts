@@ -42,6 +42,7 @@ describe("a token, a secret or a digest", () => {
       [
         "the log",
         "the metrics",
+        "the export by OTLP",
         "answers and errors",
         "the command line",
         "the audit trail",

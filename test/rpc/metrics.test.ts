@@ -1,5 +1,6 @@
 // Reads the metrics of a replica as Prometheus reads them.
 
+import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { request as httpRequest } from "node:http";
 import { get, type RequestOptions } from "node:https";
@@ -14,6 +15,7 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import { INSTRUMENTS, MEASURED, prometheusName } from "#server/telemetry/instruments.js";
 import {
   GetSessionRequest,
+  Propagation,
   ReportRefusalsRequest,
   RevocationReason,
   WatchRevocationsRequest,
@@ -38,6 +40,9 @@ const REDIS_ONLY: readonly string[] = [
   "coatcheck_store_memory_used_bytes",
   "coatcheck_store_memory_limit_bytes",
 ];
+
+/** Shown only with TLS. */
+const CERTIFICATE_EXPIRY = "coatcheck_certificate_expiry_timestamp_seconds";
 
 let authority: Authority;
 let api: SessionApi;
@@ -86,7 +91,7 @@ describe("the metrics", () => {
     // Each has a value once there is something to count.
     const shown = new Set(parseSeries(text).map(({ name }) => name.replace(/_count$/, "")));
     const silent = table.map(([name]) => name).filter((name) => !shown.has(name));
-    expect(silent).toEqual(REDIS_ONLY);
+    expect(silent).toEqual([...REDIS_ONLY, CERTIFICATE_EXPIRY]);
   });
 
   it("have in server/docs the same table as in the code", () => {
@@ -133,6 +138,39 @@ describe("the metrics", () => {
     // No more values than the contract has names, whatever is asked.
     const values = new Set(parseSeries(text).flatMap(({ labels }) => Object.values(labels)));
     expect([...values].filter((value) => value.length > 60)).toEqual([]);
+  });
+
+  it("show what alerts wait for as 0 before it happens, and a revocation that fell short", async () => {
+    await start();
+    const waits = "coatcheck_propagation_waits_total";
+    const before = await read();
+
+    for (const propagation of [Propagation.COMMITTED, Propagation.REPLICATED]) {
+      const { token } = await api.create();
+      await api.revoke({ target: { $case: "token", value: token }, propagation });
+    }
+
+    expect(valueOf(before, "coatcheck_sessions_ended_total", { reason: "token-reuse" })).toBe(0);
+    expect(valueOf(before, waits, { result: "short" })).toBe(0);
+    expect(valueOf(await read(), waits, { result: "short" })).toBe(1);
+    expect(valueOf(await read(), waits, { result: "reached" })).toBe(0);
+  });
+
+  it("tell when the chain that is in use expires", async () => {
+    const ca = new TestCa();
+    const { certPath, keyPath, cert } = ca.issue({ names: "IP:127.0.0.1", days: 30 });
+    async function expectEndOf(pem: Buffer): Promise<void> {
+      const endsAt = Date.parse(new X509Certificate(pem).validTo) / 1000;
+      expect(valueOf(await read(), CERTIFICATE_EXPIRY, { certificate: "server" })).toBe(endsAt);
+    }
+    await start({ tls: { certPath, keyPath } });
+    await expectEndOf(cert);
+
+    writeFileSync(certPath, Buffer.concat([cert, ca.cert]));
+    authority.reload();
+
+    await expectEndOf(ca.cert);
+    ca.remove();
   });
 
   it("count what limits refused, by the limit's name in the file (S-39, S-40)", async () => {

@@ -1,4 +1,4 @@
-import type { MeterProvider } from "@opentelemetry/api";
+import type { MeterProvider, Tracer, TracerProvider } from "@opentelemetry/api";
 
 import { systemClock, type Clock } from "../base/clock.js";
 import type { Tenants } from "../base/event.js";
@@ -107,6 +107,8 @@ export interface SessionClientOptions {
   readonly logger?: Logger;
   /** The provider to register metrics with. Without it there are none, and `status` has the numbers. */
   readonly meterProvider?: MeterProvider;
+  /** The provider of spans for misses and calls. Without it there are none, and no trace is passed on. */
+  readonly tracerProvider?: TracerProvider;
   /** The source of time, for tests. */
   readonly clock?: Clock;
   /** The source of randomness, for tests. */
@@ -136,6 +138,7 @@ export interface ResolvedOptions {
   readonly cache: CacheLimits;
   readonly logger: Logger | undefined;
   readonly meterProvider: MeterProvider | undefined;
+  readonly tracer: Tracer | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly transport: Transport | undefined;
@@ -188,6 +191,7 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
     },
     logger: options.logger && quiet(options.logger),
     meterProvider: options.meterProvider,
+    tracer: options.tracerProvider?.getTracer("@coatcheck/client", SDK_VERSION),
     clock: options.clock ?? systemClock,
     randomness,
     transport: options.transport,

@@ -80,6 +80,7 @@ export const CLIENT: Shape<SessionClientOptions> = {
   inFlightMax: whole(1, 100_000),
   logger: withMethods("a logger with `info` and `warn`", ["info", "warn"]),
   meterProvider: withMethods("a MeterProvider of OpenTelemetry", ["getMeter"]),
+  tracerProvider: withMethods("a TracerProvider of OpenTelemetry", ["getTracer"]),
   clock: withMethods("a Clock", ["monotonicMs", "wallMs", "setTimer"]),
   randomness: withMethods("a Randomness", ["fraction", "requestId", "secret"]),
   transport: withMethods("a Transport", ["validate", "sync", "watch", "close"]),

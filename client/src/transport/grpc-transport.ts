@@ -10,6 +10,7 @@ import {
   type TouchSessionsResponse,
   type ValidateSessionResponse,
 } from "@coatcheck/proto";
+import type { Tracer } from "@opentelemetry/api";
 
 import type { Clock } from "../base/clock.js";
 import type { Randomness } from "../base/random.js";
@@ -65,6 +66,7 @@ interface GrpcTransportOptions {
   readonly serviceKey: ServiceKey | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
+  readonly tracer?: Tracer | undefined;
 }
 
 /** Builds the transport. It connects when the first call is made. */
@@ -108,7 +110,7 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
       endStream?.();
     },
   });
-  const parts = { channel: sessions, open, retries };
+  const parts = { channel: sessions, open, retries, tracer: options.tracer };
 
   return {
     ...sessionCalls(parts),

@@ -3,6 +3,7 @@ import type { ServiceError } from "@grpc/grpc-js";
 
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
+import { detached } from "../tracing/spans.js";
 import {
   fromSyncResponse,
   fromWatchResponse,
@@ -37,7 +38,7 @@ export function openWatch(
   call: WatchCall,
   listener: WatchListener,
 ): WatchStream & { readonly end: () => void } {
-  const stream = client.watchRevocations(toWatchRequest(call));
+  const stream = detached(() => client.watchRevocations(toWatchRequest(call)));
   let isOver = false;
 
   function end(error: SessionAuthorityError): void {

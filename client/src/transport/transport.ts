@@ -1,3 +1,5 @@
+import type { Span } from "@opentelemetry/api";
+
 import type { SessionAuthorityError } from "../base/errors.js";
 import type { SyncReply, WatchMessage } from "../base/event.js";
 import type { Revision } from "../base/revision.js";
@@ -20,6 +22,8 @@ export interface CallOptions {
   /** The time from now until the call fails with `timeout`, in ms, retries included. */
   readonly deadlineMs: number;
   readonly signal?: AbortSignal | undefined;
+  /** The spans that the call is made for, if it is shared or sent later. @default the active one */
+  readonly parents?: readonly Span[] | undefined;
 }
 
 /** A session named by its id and token family: a name that no PERIODIC rotation takes away. */

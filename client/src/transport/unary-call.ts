@@ -1,17 +1,27 @@
 import {
   Metadata,
+  status,
   type CallOptions as GrpcCallOptions,
   type Client as GrpcClient,
   type ClientUnaryCall,
   type ServiceError,
 } from "@grpc/grpc-js";
+import type { Tracer } from "@opentelemetry/api";
 
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
+import { activeSpans, detached, startCallSpan } from "../tracing/spans.js";
 import type { OpenCalls } from "./open-calls.js";
 import type { RedialingChannel } from "./redialing-channel.js";
 import { withRetries, type RetryContext } from "./retry.js";
 import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";
 import type { CallOptions } from "./transport.js";
+
+/** The methods that the client calls by itself, for no request of the service. */
+const BACKGROUND: ReadonlySet<string> = new Set([
+  "SyncRevocations",
+  "TouchSessions",
+  "ReportRefusals",
+]);
 
 /** A function that sends one attempt of a unary call: the shape of grpc-js's generated methods. */
 type Send<Res> = (
@@ -35,6 +45,8 @@ export interface CallParts<Client extends AnyClient> {
   readonly channel: RedialingChannel<Client>;
   readonly open: OpenCalls;
   readonly retries: RetryContext;
+  /** Traces calls; only those of SessionService have one. */
+  readonly tracer?: Tracer | undefined;
 }
 
 /** Makes a call, and tries again if that may help. */
@@ -60,6 +72,7 @@ export async function callOnce<Client extends AnyClient, Res, T>(
   if (parts.open.isClosed) throw closed(unary.method, "no");
   if (options.signal?.aborted === true) throw cancelled(unary.method, "no");
   try {
+    if (BACKGROUND.has(unary.method)) return await detached(() => send(parts, options, unary));
     return await send(parts, options, unary);
   } catch (thrown) {
     throw toSessionAuthorityError(thrown);
@@ -93,7 +106,7 @@ function wasSent({ client, call }: MadeCall): boolean {
 }
 
 async function send<Client extends AnyClient, Res, T>(
-  { channel, open, retries: { clock } }: CallParts<Client>,
+  { channel, open, retries: { clock }, tracer }: CallParts<Client>,
   options: CallOptions,
   unary: Unary<Client, Res, T>,
 ): Promise<T> {
@@ -104,7 +117,19 @@ async function send<Client extends AnyClient, Res, T>(
     const { client } = onChannel;
     /** Makes the error of a call that was ended here. */
     let endedHere: MakeError | undefined;
-    const call = unary.send(client)(new Metadata(), { deadline }, (error, response) => {
+    const late: MakeError = (method, applied) => timedOut(method, applied, deadlineMs);
+    const metadata = new Metadata();
+    const span =
+      tracer &&
+      startCallSpan(
+        tracer,
+        `coatcheck.v1.SessionService/${unary.method}`,
+        options.parents ?? activeSpans(),
+      );
+    if (span !== undefined) metadata.set("traceparent", span.traceparent);
+    const call = unary.send(client)(metadata, { deadline }, (error, response) => {
+      const isLate = endedHere === late;
+      span?.end(status[isLate ? status.DEADLINE_EXCEEDED : (error?.code ?? status.OK)]);
       if (endedHere !== undefined) {
         reject(endedHere(unary.method, wasSent({ client, call }) ? "unknown" : "no"));
         return;
@@ -125,7 +150,7 @@ async function send<Client extends AnyClient, Res, T>(
       deadlineMs,
       () => {
         onChannel.ranOut(call.getPeer());
-        end((method, applied) => timedOut(method, applied, deadlineMs));
+        end(late);
       },
       "keeps-alive",
     );

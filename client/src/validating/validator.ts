@@ -13,6 +13,7 @@ import type { Hit, Question } from "../cache/verdict.js";
 import type { RevocationWatch } from "../freshness/revocation-watch.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
+import { traceMiss } from "../tracing/spans.js";
 import type { Transport, ValidateCall } from "../transport/transport.js";
 import type { Answered } from "./answered.js";
 import {
@@ -116,6 +117,8 @@ export class Validator {
     const known = this.#fromMemory(asked, instantOf(this.#clock));
     if (known !== undefined) return known;
     this.#parts.counters.misses += 1;
+    const { tracer } = this.#parts.options;
+    if (tracer !== undefined) return await traceMiss(tracer, () => this.#fromAuthority(asked));
     return await this.#fromAuthority(asked);
   }
 

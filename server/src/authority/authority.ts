@@ -5,6 +5,7 @@ import type { LimitOverrides } from "../configuration/limits.js";
 import type { PolicyOverrides } from "../configuration/policies.js";
 import type { AuthorityStats } from "../rpc/admin/admin-service.js";
 import type { Store, StoreOptions } from "../store/store.js";
+import type { OtlpSettings } from "../telemetry/otlp-export.js";
 import type { TlsFiles } from "../transport/certificate-files.js";
 import type { WatchOptions } from "../watch/tail/watch-options.js";
 import type { ConnectionLimits } from "./grpc-options.js";
@@ -32,6 +33,8 @@ export interface AuthorityOptions {
   readonly log?: Log;
   /** The address that serves metrics, in the text format of Prometheus. @default none */
   readonly metricsListen?: ListenAddress | undefined;
+  /** The signals that go to a collector of OpenTelemetry. @default none */
+  readonly otlp?: OtlpSettings | undefined;
   /** The path of a file that gets the audit trail as lines of JSON. @default none */
   readonly auditPath?: string | undefined;
   /** True if this replica writes nothing to the audit trail. @default false */

@@ -50,6 +50,9 @@ export const STATUS_GRACE_MS = 10;
 /** The time that the last audit entries have to reach their file. Others write what is left. */
 export const AUDIT_GRACE_MS = 1000;
 
+/** The time that the last spans and metrics have to reach a collector, which may be dead. */
+export const EXPORT_GRACE_MS = 2000;
+
 /** The time within which every partition was read where a replica is ready (S-47). */
 export const READY_WITHIN_MS = 1000;
 

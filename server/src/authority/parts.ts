@@ -1,3 +1,5 @@
+import { trace } from "@opentelemetry/api";
+
 import { createArchiveFile } from "../audit/archive-file.js";
 import { createAuditFile } from "../audit/audit-file.js";
 import type { FileSink } from "../audit/file-sink.js";
@@ -12,6 +14,7 @@ import { Door } from "../rpc/admission/door.js";
 import { Guards } from "../rpc/admission/guards.js";
 import { StreamGrants } from "../rpc/admission/stream-grants.js";
 import type { CallEnvironment } from "../rpc/calls/call-environment.js";
+import { CallTracer } from "../rpc/calls/call-tracer.js";
 import { RevocationWaits } from "../rpc/calls/revocation-waits.js";
 import { Health } from "../rpc/probes/health.js";
 import type { RevocationCounters } from "../rpc/revocation/revocation-environment.js";
@@ -105,7 +108,8 @@ export function buildParts(options: AuthorityOptions): AuthorityParts {
     meter: measured.command,
   });
   const guards = new Guards(limits, clock, () => readOr(() => store.leastWaitMs(), 0));
-  const calls = buildCalls({ log, settings, guards, store, measured }, grants);
+  const tracer = options.otlp?.hasTraces === true ? buildTracer(limits) : undefined;
+  const calls = buildCalls({ log, settings, guards, store, measured }, grants, tracer);
   const watch = buildWatch({ clock, limits, store, maxStalenessMs }, options.watch);
   return {
     ...{ clock, log, maxStalenessMs, settings, limits, certificates, store, guards, calls },
@@ -140,10 +144,16 @@ function buildSinks(
   };
 }
 
+/** Builds the tracer of calls. It records once the export has started. */
+function buildTracer({ tracedCallsMax: callsMax }: Limits): CallTracer {
+  return new CallTracer({ tracer: trace.getTracer("coatcheck"), clock: systemClock, callsMax });
+}
+
 /** Builds what stands in front of every handler. */
 function buildCalls(
   parts: Pick<AuthorityParts, "log" | "settings" | "guards" | "store" | "measured">,
   grants: StreamGrants,
+  tracer: CallTracer | undefined,
 ): CallEnvironment {
   const { log, settings, guards, store, measured } = parts;
   // Asked at each call, because callers can be configured anew.
@@ -158,6 +168,7 @@ function buildCalls(
     denied: new DeniedCalls(trail),
     reported: new DeniedCalls({ ...trail, room: REPORTED }),
     meter: measured.calls,
+    tracer,
   };
 }
 

@@ -6,6 +6,7 @@ import { sleep } from "../base/sleep.js";
 import { within } from "../base/within.js";
 import type { AuthorityStats } from "../rpc/admin/admin-service.js";
 import type { MetricsServer } from "../telemetry/metrics-server.js";
+import type { OtlpExport } from "../telemetry/otlp-export.js";
 import { bind } from "../transport/bind.js";
 import { refuseExposure } from "../transport/exposure.js";
 import { standInFront } from "../transport/front.js";
@@ -15,13 +16,14 @@ import {
   AUDIT_GRACE_MS,
   DRAIN_MS_MAX,
   DRAIN_RECONNECT_MS,
+  EXPORT_GRACE_MS,
   START_GRACE_MS,
   STATUS_GRACE_MS,
 } from "./fixed-limits.js";
 import { frontParts } from "./front-parts.js";
 import { createGrpcServer } from "./grpc-server.js";
 import { type AuthorityParts, buildParts } from "./parts.js";
-import { serveMetrics } from "./serve-metrics.js";
+import { exportTelemetry, serveMetrics } from "./serve-metrics.js";
 import { readStats } from "./stats.js";
 
 /*
@@ -48,6 +50,7 @@ export class RunningAuthority implements Authority {
   readonly #parts: AuthorityParts;
   readonly #server: Server;
   #metrics: MetricsServer | undefined;
+  #export: OtlpExport | undefined;
   #drained: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
 
@@ -92,6 +95,8 @@ export class RunningAuthority implements Authority {
       hasCallers: this.hasCallers,
       dangerousPlaintext: this.#options.dangerousPlaintext === true,
     });
+    // Before the guards start: they would take the time of loading for an overload.
+    this.#export = await exportTelemetry(this.#parts, this.#options);
     settings.start();
     guards.start();
     certificates?.start();
@@ -169,6 +174,9 @@ export class RunningAuthority implements Authority {
     const writtenByMs = systemClock.monotonicMs() + AUDIT_GRACE_MS;
     for (const file of [auditFile, this.#parts.archiveFile]) {
       if (file !== undefined) await within(writtenByMs, file.stop());
+    }
+    if (this.#export !== undefined) {
+      await within(systemClock.monotonicMs() + EXPORT_GRACE_MS, this.#export.stop());
     }
     await store.close();
   }

@@ -1,5 +1,6 @@
 import { type MetricsServer, startMetricsServer } from "../telemetry/metrics-server.js";
 import { createMetrics } from "../telemetry/metrics.js";
+import type { OtlpExport } from "../telemetry/otlp-export.js";
 import { isMetricsTls } from "../transport/exposure.js";
 import { followCertificates } from "../transport/follow-certificates.js";
 import type { AuthorityOptions } from "./authority.js";
@@ -30,4 +31,14 @@ export async function serveMetrics(
         ? (apply) => followCertificates(certificates, apply)
         : undefined,
   });
+}
+
+/** Sends traces and metrics to a collector where it was asked to, and loads the SDK only then. */
+export async function exportTelemetry(
+  parts: AuthorityParts,
+  { otlp }: AuthorityOptions,
+): Promise<OtlpExport | undefined> {
+  if (otlp === undefined) return undefined;
+  const { startOtlpExport } = await import("../telemetry/otlp-export.js");
+  return startOtlpExport(otlp, createMetricsSource(parts), parts.log);
 }

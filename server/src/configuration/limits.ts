@@ -247,6 +247,13 @@ const definitions = {
     unit: "ended sessions that wait to be written to the archive, each partition",
     meaning: "More are missed, and the file says how many: a disk that is full must not fill Redis",
   },
+  tracedCallsMax: {
+    default: 200,
+    min: 1,
+    max: 100_000,
+    unit: "calls traced in a second, where traces are exported",
+    meaning: "More are served without spans, whatever their callers and the sampler ask for",
+  },
   memorySessionsMax: {
     default: 1_000_000,
     min: 1,
@@ -358,6 +365,7 @@ function mapLimits<Value>(
     auditEvents: at("auditEvents"),
     auditRetentionMs: at("auditRetentionMs"),
     archiveWaitingMax: at("archiveWaitingMax"),
+    tracedCallsMax: at("tracedCallsMax"),
     memorySessionsMax: at("memorySessionsMax"),
     memoryRequestsMax: at("memoryRequestsMax"),
   };

@@ -1,3 +1,4 @@
+import { bindTraces } from "./active-traces.js";
 import { afterFirstEffect } from "./after-first-effect.js";
 import type { CreateResult, CreateStep } from "./commands/create-session.js";
 import { StoreUnavailableError } from "./store-error.js";
@@ -15,13 +16,14 @@ const CREATE_STEPS_MAX = 1000;
  * answer that the subject or its tenant may have no more: the outcome is unknown, and a repeat
  * with the same request finishes it, or is told that answer as its own (R5).
  *
- * @param step one step, told the progress of the one before.
+ * @param work one step, told the progress of the one before.
  * @param isAwaited false once nobody waits for the session: no further step is taken.
  */
 export async function createInSteps<Progress>(
-  step: (progress: Progress | undefined) => Promise<CreateStep<Progress>>,
+  work: (progress: Progress | undefined) => Promise<CreateStep<Progress>>,
   isAwaited: () => boolean = () => true,
 ): Promise<CreateResult> {
+  const step = bindTraces(work);
   let progress: Progress | undefined;
   let evicted = 0;
   for (let count = 0; count < CREATE_STEPS_MAX && (count === 0 || isAwaited()); count += 1) {

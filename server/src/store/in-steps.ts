@@ -1,3 +1,5 @@
+import { bindTraces } from "./active-traces.js";
+
 /**
  * The most sessions that one script reads. It takes Redis about 2 ms for sessions of 8 KiB, and
  * every other call waits for it.
@@ -10,8 +12,9 @@ export const STEP_SESSIONS = 32;
  */
 export async function inSteps<Item, Result>(
   items: readonly Item[],
-  step: (part: readonly Item[]) => Promise<readonly Result[]>,
+  work: (part: readonly Item[]) => Promise<readonly Result[]>,
 ): Promise<readonly Result[]> {
+  const step = bindTraces(work);
   const results: Result[] = [];
   for (let first = 0; first < items.length; first += STEP_SESSIONS) {
     results.push(...(await step(items.slice(first, first + STEP_SESSIONS))));

@@ -61,7 +61,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["reason"],
     meaning: "Sessions ended by calls to this replica; of a subject's, as many as were estimated",
-    read: ({ sessionsEnded }) => each(sessionsEnded),
+    // `increase` misses the first value of a series, and the first stolen token has to alert.
+    read: ({ sessionsEnded }) => each(new Map([["token-reuse", 0], ...sessionsEnded])),
   },
   {
     name: "coatcheck_sessions_rejected_total",
@@ -312,6 +313,15 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     read: ({ heldBytes }) => [[heldBytes]],
   },
   {
+    name: "coatcheck_propagation_waits_total",
+    kind: "counter",
+    unit: "{call}",
+    labels: ["result"],
+    meaning:
+      "Revocations that asked for REPLICATED or EVERYWHERE: `reached`, or `short` where `achieved` was less",
+    read: ({ propagationWaits }) => each(propagationWaits),
+  },
+  {
     name: "coatcheck_log_events_total",
     kind: "counter",
     unit: "{event}",
@@ -519,6 +529,23 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: [],
     meaning: "Share of the time since the last scrape in which the event loop was busy",
     read: ({ eventLoopUtilization }) => [[eventLoopUtilization]],
+  },
+  {
+    name: "coatcheck_certificate_expiry_timestamp_seconds",
+    kind: "gauge",
+    unit: "s",
+    labels: ["certificate"],
+    meaning:
+      "Expiry since 1970 of the certificates in use: the first in the `server` chain, the last in `client-ca`",
+    read: ({ certificateExpiries }) => each(certificateExpiries),
+  },
+  {
+    name: "coatcheck_traced_calls_total",
+    kind: "counter",
+    unit: "{call}",
+    labels: [],
+    meaning: "Calls that got a span; at a rate of `traced_calls_max` others went without",
+    read: ({ tracedCalls }) => [[tracedCalls]],
   },
   {
     name: "coatcheck_build_info",

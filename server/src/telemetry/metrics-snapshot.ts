@@ -49,6 +49,10 @@ export interface MetricsSnapshot {
   readonly archiveMissed: number;
   /** True while the archive cannot be written. */
   readonly archiveExportFails: boolean;
+  readonly propagationWaits: Counts;
+  /** In seconds since 1970; empty without TLS. */
+  readonly certificateExpiries: Counts;
+  readonly tracedCalls: number;
   readonly eventsAppended: number;
   readonly feeds: readonly PartitionFeed[];
   readonly pulls: Counts;

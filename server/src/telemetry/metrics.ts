@@ -1,4 +1,5 @@
 import { ValueType, type Attributes } from "@opentelemetry/api";
+import { millisToHrTime } from "@opentelemetry/core";
 import { emptyResource } from "@opentelemetry/resources";
 import {
   AggregationTemporality,
@@ -10,6 +11,7 @@ import {
   type MetricProducer,
 } from "@opentelemetry/sdk-metrics";
 
+import { systemClock } from "../base/clock.js";
 import { DURATION_BUCKETS, type Durations, type DurationSeries } from "./durations.js";
 import { createExposition, type Metrics } from "./exposition.js";
 import { type Instrument, MEASURED, OBSERVED, type ObservedInstrument } from "./instruments.js";
@@ -17,7 +19,7 @@ import type { MetricsSnapshot, MetricsSource } from "./metrics-snapshot.js";
 import { durationBuckets } from "./session-ages.js";
 
 /*
- * Turns the numbers of a replica into metrics as Prometheus reads them.
+ * Turns the numbers of a replica into metrics, for Prometheus and for OTLP.
  *
  * Nothing is measured here: a scrape takes one snapshot of the numbers that the
  * authority keeps for itself. The table in instruments.ts says what there is, and
@@ -30,30 +32,35 @@ import { durationBuckets } from "./session-ages.js";
  * absent series.
  */
 
-// The text format of Prometheus shows no instants.
-const NO_TIME: Pick<DataPoint<number>, "startTime" | "endTime"> = {
-  startTime: [0, 0],
-  endTime: [0, 0],
-};
+/** The start of the process, from which it counts, and the instant of a snapshot. */
+type Times = Pick<DataPoint<number>, "startTime" | "endTime">;
 
 /** Makes the metrics of a replica. */
 export function createMetrics(source: MetricsSource): Metrics {
-  return createExposition([createProducer(source)]);
+  return createExposition([createProducer(source, "all")]);
 }
 
-function createProducer(source: MetricsSource): MetricProducer {
+/** Makes a producer of all metrics, or of those with values: receivers of OTLP refuse empty ones. */
+export function createProducer(
+  source: MetricsSource,
+  which: "all" | "with-values",
+): MetricProducer {
   return {
     collect: async (): Promise<CollectionResult> => {
       const snapshot = await source.read();
+      const times = {
+        startTime: millisToHrTime(performance.timeOrigin),
+        endTime: millisToHrTime(systemClock.wallMs()),
+      };
       const metrics = [
-        timings(MEASURED.calls, source.calls),
-        timings(MEASURED.scripts, source.scripts),
+        timings(MEASURED.calls, source.calls, times),
+        timings(MEASURED.scripts, source.scripts, times),
         histogram(
           MEASURED.sessions,
-          durationBuckets(snapshot.sizes).map((value) => ({ ...NO_TIME, attributes: {}, value })),
+          durationBuckets(snapshot.sizes).map((value) => ({ ...times, attributes: {}, value })),
         ),
-        ...OBSERVED.map((instrument) => observation(instrument, snapshot)),
-      ];
+        ...OBSERVED.map((instrument) => observation(instrument, snapshot, times)),
+      ].filter(({ dataPoints }) => which === "all" || dataPoints.length > 0);
       return {
         resourceMetrics: {
           resource: emptyResource(),
@@ -65,12 +72,16 @@ function createProducer(source: MetricsSource): MetricProducer {
   };
 }
 
-function observation(instrument: ObservedInstrument, snapshot: MetricsSnapshot): MetricData {
+function observation(
+  instrument: ObservedInstrument,
+  snapshot: MetricsSnapshot,
+  times: Times,
+): MetricData {
   const dataPoints = instrument
     .read(snapshot)
     .filter(([value]) => Number.isFinite(value))
     .map(([value, ...labels]) => ({
-      ...NO_TIME,
+      ...times,
       attributes: attributesOf(instrument, labels),
       value,
     }));
@@ -84,10 +95,10 @@ function observation(instrument: ObservedInstrument, snapshot: MetricsSnapshot):
     : { ...common, dataPointType: DataPointType.GAUGE };
 }
 
-function timings(instrument: Instrument, durations: Durations): HistogramMetricData {
+function timings(instrument: Instrument, durations: Durations, times: Times): HistogramMetricData {
   return histogram(
     instrument,
-    durations.read().map((series) => bucketsOf(instrument, series)),
+    durations.read().map((series) => bucketsOf(instrument, series, times)),
   );
 }
 
@@ -106,9 +117,10 @@ function histogram(
 function bucketsOf(
   instrument: Instrument,
   { first, second, buckets, count, sumSeconds }: DurationSeries,
+  times: Times,
 ): HistogramMetricData["dataPoints"][number] {
   return {
-    ...NO_TIME,
+    ...times,
     attributes: attributesOf(instrument, [first, second]),
     value: {
       buckets: { boundaries: [...DURATION_BUCKETS], counts: [...buckets] },

@@ -32,6 +32,7 @@ interface CertificateSet {
   readonly cert: Buffer;
   readonly key: Buffer;
   readonly ca: Buffer | undefined;
+  readonly expiries: ReadonlyMap<string, number>;
 }
 
 /** A set that cannot be used. The message names the file and never its content. */
@@ -79,6 +80,11 @@ export class CertificateFiles implements experimental.CertificateProvider {
       isMutual ? this : null,
       isMutual,
     );
+  }
+
+  /** The ends of the certificates in use, `server` and `client-ca`, in seconds since 1970. */
+  get expiries(): ReadonlyMap<string, number> {
+    return this.#current.expiries;
   }
 
   /** Follows the files from now on. */
@@ -148,7 +154,15 @@ function readSet({ certPath, keyPath, clientCaPath }: TlsFiles): CertificateSet 
   const { cert, key } = readIdentity(certPath, keyPath);
   const ca = clientCaPath === undefined ? undefined : readCertificates(clientCaPath);
   refuseExpired(cert, certPath);
-  return { cert, key, ca };
+  // A chain ends with its first certificate. A bundle keeps old authorities beside their successors.
+  const expiries = new Map([["server", Math.min(...expiriesOf(cert))]]);
+  if (ca !== undefined) expiries.set("client-ca", Math.max(...expiriesOf(ca)));
+  return { cert, key, ca, expiries };
+}
+
+function expiriesOf(pem: Buffer): number[] {
+  const found = pem.toString("latin1").match(CERTIFICATE) ?? [];
+  return found.map((each) => Date.parse(new X509Certificate(each).validTo) / 1000);
 }
 
 /**

@@ -3,9 +3,11 @@ import { z } from "zod";
 import type { ListenAddress } from "../../base/listen-address.js";
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
 import { LOG_LEVELS, type LogLevel } from "../../telemetry/logging.js";
+import type { OtlpSettings } from "../../telemetry/otlp-export.js";
 import type { TlsFiles } from "../../transport/certificate-files.js";
 import { lackingProtection } from "../../transport/exposure.js";
 import { parseDuration } from "../duration.js";
+import { readOtlp } from "./read-otlp.js";
 import { isServiceLink } from "./service-links.js";
 import { boundOf, STALENESS_PRESETS, VARIABLES, type VariableName } from "./variables.js";
 
@@ -27,6 +29,8 @@ export interface EnvironmentSettings {
   readonly reflection: boolean;
   /** The address that serves metrics. Undefined: none does. */
   readonly metricsListen: ListenAddress | undefined;
+  /** The signals that go to a collector. Undefined: none does. */
+  readonly otlp: OtlpSettings | undefined;
   /** The path of the file that gets the audit trail. Undefined: none does. */
   readonly auditPath: string | undefined;
   /** True if nothing is written to the audit trail. */
@@ -134,6 +138,10 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
       variables.COATCHECK_METRICS_LISTEN === undefined
         ? undefined
         : parseMetricsListen("COATCHECK_METRICS_LISTEN", variables.COATCHECK_METRICS_LISTEN),
+    otlp: readOtlp(environment, (name, bound) => {
+      const value = JSON.stringify(environment[name]);
+      throw new EnvironmentError(`Cannot set ${name} to ${value}: it must be ${bound}`);
+    }),
     auditPath: variables.COATCHECK_AUDIT_FILE,
     noAudit: variables.COATCHECK_NO_AUDIT,
     archivePath: variables.COATCHECK_ARCHIVE_FILE,

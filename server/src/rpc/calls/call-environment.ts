@@ -4,6 +4,7 @@ import type { DeniedCalls } from "../admission/denied-calls.js";
 import type { Door } from "../admission/door.js";
 import type { StreamGrants } from "../admission/stream-grants.js";
 import type { CallMeter } from "./call-meter.js";
+import type { CallTracer } from "./call-tracer.js";
 
 /** The parts that every call of every service shares. */
 export interface CallEnvironment {
@@ -20,4 +21,6 @@ export interface CallEnvironment {
   readonly reported: DeniedCalls;
   /** Counts finished calls. */
   readonly meter: CallMeter;
+  /** Traces unary calls; undefined: no traces are exported. */
+  readonly tracer?: CallTracer | undefined;
 }

@@ -52,6 +52,8 @@ const ANSWER_MS = 100;
 
 /** The waits of revocations. */
 export class RevocationWaits {
+  /** The calls that asked for more than COMMITTED, by whether they got it. */
+  readonly results = { reached: 0, short: 0 };
   readonly #options: PropagationOptions;
   readonly #ends = new Set<() => void>();
   #hasEnded = false;
@@ -104,8 +106,10 @@ export class RevocationWaits {
       waitedMs = clock.monotonicMs() - committedAtMs;
     }
     const goneMs = goneInMs();
+    const reached = achieved(stage, replication, goneMs);
+    if (stage > Propagation.COMMITTED) this.results[reached < stage ? "short" : "reached"] += 1;
     return {
-      achieved: achieved(stage, replication, goneMs),
+      achieved: reached,
       effectiveWithin: toEffectiveWithin(goneMs),
     };
   }

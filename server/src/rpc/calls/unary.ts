@@ -32,11 +32,13 @@ export function unary<Request, Response>(
     start(environment, work, call).then(
       (response) => {
         finished();
+        environment.tracer?.end(call);
         callback(null, response);
       },
       (error: unknown) => {
         const told = explain(error, call.getPath(), environment.log);
         finished(told);
+        environment.tracer?.end(call, told);
         environment.denied.note(call, call.request, told);
         callback(toServiceError(told));
       },
@@ -45,17 +47,20 @@ export function unary<Request, Response>(
 }
 
 async function start<Request, Response>(
-  { clock, door }: CallEnvironment,
+  { clock, door, tracer }: CallEnvironment,
   work: UnaryWork<Request, Response>,
   call: ServerUnaryCall<Request, Response>,
 ): Promise<Response> {
   const caller = door.admit(call, call.request);
+  // Only now: a stranger starts no trace (S-60).
+  const span = tracer?.start(call);
   const context = new UnaryContext(call, clock, caller);
   context.enter(door);
   const transfer = transferOf(transportOf(call));
   transfer?.workOnRequest();
   try {
     context.check();
+    if (span !== undefined) return await span.run(() => work(call.request, context));
     return await work(call.request, context);
   } finally {
     transfer?.finishRequest();

@@ -2,6 +2,7 @@ import { ImportResult, type SessionServiceServer, SessionServiceService } from "
 
 import type { CallEnvironment } from "../calls/call-environment.js";
 import { explain } from "../calls/explain.js";
+import { traced } from "../calls/traced.js";
 import { unary } from "../calls/unary.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { IMPORT_RULES } from "../rules/migration-rules.js";
@@ -26,15 +27,15 @@ export function createMigrationHandlers(
   return {
     importSessions: unary(calls, async (request, context) => {
       enforceRules(IMPORT_RULES, request);
-      const call = { environment, rules, request, context };
+      const call = { environment: traced(environment), rules, request, context };
       const results = request.items.map((item) => importSession(call, item).catch(failed));
       return { results: await Promise.all(results) };
     }),
     exchangeSession: unary(calls, (request, context) =>
-      exchangeSession(environment, request, context),
+      exchangeSession(traced(environment), request, context),
     ),
     revokeImportedSession: unary(calls, (request, context) =>
-      revokeImportedSession(environment, request, context),
+      revokeImportedSession(traced(environment), request, context),
     ),
   };
 }

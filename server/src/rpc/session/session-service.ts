@@ -10,6 +10,7 @@ import type { handleUnaryCall } from "@grpc/grpc-js";
 
 import type { CallEnvironment } from "../calls/call-environment.js";
 import { explain } from "../calls/explain.js";
+import { traced } from "../calls/traced.js";
 import { unary } from "../calls/unary.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { timedRules } from "../rules/session-rules.js";
@@ -77,13 +78,13 @@ export function createSessionService(
   return {
     createSession: unary(calls, async (request, context) => {
       enforceRules(rules.create, request);
-      return await createSession(environment, request, context);
+      return await createSession(traced(environment), request, context);
     }),
     validateSession: unary(calls, (request, context) =>
-      validateSession(environment, request, context),
+      validateSession(traced(environment), request, context),
     ),
     batchValidateSessions: unary(calls, (request, { caller, callerKey, origin }) =>
-      batchValidateSessions(environment, request, {
+      batchValidateSessions(traced(environment), request, {
         caller,
         callerKey,
         origin,
@@ -94,27 +95,33 @@ export function createSessionService(
       }),
     ),
     touchSessions: unary(calls, (request, { caller }) =>
-      touchSessions(environment, request, caller),
+      touchSessions(traced(environment), request, caller),
     ),
     reportRefusals: unary(calls, (request, { origin }) =>
       Promise.resolve(reportRefusals(environment, request, origin)),
     ),
-    getSession: unary(calls, (request, { caller }) => getSession(environment, request, caller)),
-    listSessions: unary(calls, (request) => listSessions(environment, request)),
-    updateSession: unary(calls, (request, context) => updateSession(environment, request, context)),
-    rotateSession: unary(calls, (request, context) =>
-      rotateSession(environment, rules.rotate, { request, context }),
+    getSession: unary(calls, (request, { caller }) =>
+      getSession(traced(environment), request, caller),
     ),
-    revokeSession: unary(calls, (request, context) => revokeSession(environment, request, context)),
+    listSessions: unary(calls, (request) => listSessions(traced(environment), request)),
+    updateSession: unary(calls, (request, context) =>
+      updateSession(traced(environment), request, context),
+    ),
+    rotateSession: unary(calls, (request, context) =>
+      rotateSession(traced(environment), rules.rotate, { request, context }),
+    ),
+    revokeSession: unary(calls, (request, context) =>
+      revokeSession(traced(environment), request, context),
+    ),
     revokeSubjectSessions: unary(calls, (request, context) =>
-      revokeSubjectSessions(environment, request, context),
+      revokeSubjectSessions(traced(environment), request, context),
     ),
     revokeTenantSessions: unary(calls, async (request, context) => {
       enforceRules(tenantRules, request);
-      return await revokeTenantSessions(environment, request, context);
+      return await revokeTenantSessions(traced(environment), request, context);
     }),
     recoverSession: unary(calls, (request, context) =>
-      recoverSession(environment, request, context),
+      recoverSession(traced(environment), request, context),
     ),
   };
 }

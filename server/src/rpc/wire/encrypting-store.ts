@@ -1,6 +1,7 @@
 import { Session } from "@coatcheck/proto";
 
 import type { Keyring } from "../../session/cipher.js";
+import { bindTraces } from "../../store/active-traces.js";
 import type { RotateCommand } from "../../store/commands/rotate-session.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
@@ -38,9 +39,10 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
     },
     rotate: async (command) => {
       const { sessionId, raised } = command;
+      const rotate = bindTraces(inner.rotate.bind(inner));
       if (keyring().keys.size > 0) await refuseUnreadable(inner, keyring(), command);
       const sealed = raised && { ...raised, facts: seal(sessionId, raised.facts) };
-      const result = await inner.rotate({ ...command, raised: sealed });
+      const result = await rotate({ ...command, raised: sealed });
       return result.kind === "rotated" ? shown(result) : result;
     },
     read: async (sessionId, precondition, options) => {

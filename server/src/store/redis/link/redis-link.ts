@@ -1,5 +1,6 @@
 import { type Clock, systemClock } from "../../../base/clock.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
+import { activeTraces, traceScript } from "../../active-traces.js";
 import type { AuditOrigin } from "../../commands/audit-origin.js";
 import { StoreUnavailableError } from "../../store-error.js";
 import type { CommandResult, MeterCommand } from "../../store-measure.js";
@@ -185,6 +186,9 @@ export class RedisLink {
    * an error of the store; where Redis refuses, `onRefusal` may have another way.
    */
   async run(name: ScriptName, call: LinkCall, onRefusal?: OtherWay): Promise<Reply> {
+    if (activeTraces().length > 0) {
+      return await traceScript(name, call, () => this.run(name, call, onRefusal));
+    }
     for (let attempt = 1; ; attempt += 1) {
       // It may be closed again by the time that those who waited for it go on.
       while (!this.isOpen(call.partition)) await this.ready(call.partition);

@@ -1,0 +1,56 @@
+import type { OtlpSettings } from "../../telemetry/otlp-export.js";
+
+/*
+ * Reads from OpenTelemetry's standard variables whether anything is exported. The standard's
+ * default is to send everything to localhost. Here a signal is sent only if a variable names its
+ * endpoint or its exporter, so that an authority opens no connection that nobody asked for.
+ */
+
+const PROTOCOLS = ["http/protobuf", "http/json", "grpc"] as const;
+
+/** The time between two exports of metrics, in ms. Each asks every partition for its size. */
+const INTERVAL_MS = { default: 60_000, min: 100, max: 86_400_000 };
+
+/** Reads a variable. An empty one is not set, as the standard says. */
+type Read = (name: string) => string | undefined;
+
+/** Throws for a variable whose value is outside its bound. */
+type Refuse = (name: string, bound: string) => never;
+
+/** Reads the settings of the export; undefined where nothing is exported. */
+export function readOtlp(environment: NodeJS.ProcessEnv, refuse: Refuse): OtlpSettings | undefined {
+  function read(name: string): string | undefined {
+    const value = environment[name]?.trim();
+    return value === "" ? undefined : value;
+  }
+  if (read("OTEL_SDK_DISABLED")?.toLowerCase() === "true") return undefined;
+  const hasTraces = exportersOf("TRACES", read).length > 0;
+  const hasMetrics = exportersOf("METRICS", read).includes("otlp");
+  if (!hasTraces && !hasMetrics) return undefined;
+  return {
+    hasTraces,
+    metrics: hasMetrics ? readMetrics(read, refuse) : undefined,
+    hasOwnDetectors: read("OTEL_NODE_RESOURCE_DETECTORS") !== undefined,
+  };
+}
+
+function exportersOf(signal: "TRACES" | "METRICS", read: Read): readonly string[] {
+  const named = read(`OTEL_${signal}_EXPORTER`)?.split(/[\s,]+/);
+  if (named !== undefined) return named.includes("none") ? [] : named;
+  const endpoint =
+    read(`OTEL_EXPORTER_OTLP_${signal}_ENDPOINT`) ?? read("OTEL_EXPORTER_OTLP_ENDPOINT");
+  return endpoint === undefined ? [] : ["otlp"];
+}
+
+function readMetrics(read: Read, refuse: Refuse): OtlpSettings["metrics"] {
+  const own = "OTEL_EXPORTER_OTLP_METRICS_PROTOCOL";
+  const name = read(own) === undefined ? "OTEL_EXPORTER_OTLP_PROTOCOL" : own;
+  const protocol = PROTOCOLS.find((each) => each === (read(name) ?? PROTOCOLS[0]));
+  if (protocol === undefined) refuse(name, `one of ${PROTOCOLS.join(", ")}`);
+  const { min, max } = INTERVAL_MS;
+  const intervalMs = Number(read("OTEL_METRIC_EXPORT_INTERVAL") ?? INTERVAL_MS.default);
+  if (!(intervalMs >= min && intervalMs <= max)) {
+    refuse("OTEL_METRIC_EXPORT_INTERVAL", `${min} to ${max} ms`);
+  }
+  return { protocol, intervalMs };
+}

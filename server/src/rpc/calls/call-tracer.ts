@@ -1,0 +1,161 @@
+import { RevocationServiceService } from "@coatcheck/proto";
+import { status as GrpcCode, type Metadata } from "@grpc/grpc-js";
+import {
+  type Context,
+  ROOT_CONTEXT,
+  type Span,
+  SpanKind,
+  SpanStatusCode,
+  trace,
+  type Tracer,
+} from "@opentelemetry/api";
+import { parseTraceParent } from "@opentelemetry/core";
+
+import type { Clock } from "../../base/clock.js";
+import { type CallTrace, type TracedScript, withTraces } from "../../store/active-traces.js";
+import type { RpcError } from "../wire/status.js";
+
+/*
+ * Makes the spans of unary calls and of their scripts, by the conventions of OpenTelemetry for RPC
+ * and for databases. Every attribute is written here, and each is a number or from a closed set.
+ * Of a caller's metadata only `traceparent` is read: `tracestate` and `baggage` are free text, which
+ * would be passed on to the collector (S-59).
+ */
+
+/** The most spans of scripts in one call. A call that asks each of the 16 partitions twice fits. */
+const SCRIPT_SPANS_MAX = 32;
+
+/** The codes that the conventions count as errors of a server. The others are the caller's. */
+const SERVER_ERRORS: ReadonlySet<GrpcCode> = new Set([
+  GrpcCode.UNKNOWN,
+  GrpcCode.DEADLINE_EXCEEDED,
+  GrpcCode.UNIMPLEMENTED,
+  GrpcCode.INTERNAL,
+  GrpcCode.UNAVAILABLE,
+  GrpcCode.DATA_LOSS,
+]);
+
+/** A call, as far as it is traced. */
+interface TracedCall {
+  getPath(): string;
+  readonly metadata: Metadata;
+  readonly cancelled: boolean;
+}
+
+/** The parts of a tracer of calls. */
+interface CallTracerOptions {
+  readonly tracer: Tracer;
+  readonly clock: Clock;
+  /** The most calls that are traced in a second, whatever callers and the sampler say (S-60). */
+  readonly callsMax: number;
+}
+
+/** Decides which calls are traced, and keeps their spans until they end. */
+export class CallTracer {
+  /** The number of calls that were traced. */
+  traced = 0;
+  readonly #options: CallTracerOptions;
+  readonly #spans = new Map<TracedCall, CallSpan>();
+  #secondEndsAtMs = -Infinity;
+  #callsLeft = 0;
+
+  constructor(options: CallTracerOptions) {
+    this.#options = options;
+  }
+
+  /** Starts the span of a call whose caller was admitted; undefined where it is not sampled. */
+  start(call: TracedCall): CallSpan | undefined {
+    const path = call.getPath();
+    // Every SDK sends one a second, for no request: they would crowd out all others.
+    if (path === RevocationServiceService.syncRevocations.path) return undefined;
+    if (!this.#hasRoom()) return undefined;
+    const { tracer } = this.#options;
+    const method = path.slice(1);
+    const span = tracer.startSpan(method, { kind: SpanKind.SERVER }, parentOf(call.metadata));
+    if (!span.isRecording()) return undefined;
+    this.#callsLeft -= 1;
+    this.traced += 1;
+    span.setAttributes({ "rpc.system.name": "grpc", "rpc.method": method });
+    const started = new CallSpan(tracer, span);
+    this.#spans.set(call, started);
+    return started;
+  }
+
+  /** Ends the span of a call, if it has one. */
+  end(call: TracedCall, error?: RpcError): void {
+    const span = this.#spans.get(call);
+    if (span === undefined) return;
+    this.#spans.delete(call);
+    span.end(call.cancelled ? GrpcCode.CANCELLED : (error?.code ?? GrpcCode.OK), error?.reason);
+  }
+
+  #hasRoom(): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs >= this.#secondEndsAtMs) {
+      this.#secondEndsAtMs = nowMs + 1000;
+      this.#callsLeft = this.#options.callsMax;
+    }
+    return this.#callsLeft > 0;
+  }
+}
+
+/** The span of one sampled call. */
+class CallSpan implements CallTrace {
+  readonly #tracer: Tracer;
+  readonly #span: Span;
+  #scripts = 0;
+
+  constructor(tracer: Tracer, span: Span) {
+    this.#tracer = tracer;
+    this.#span = span;
+  }
+
+  /** Runs the work of the call with its trace active. */
+  run<Result>(work: () => Result): Result {
+    return withTraces([this], work);
+  }
+
+  startScript({ name, partition, weight }: TracedScript): (errorType?: string) => void {
+    this.#scripts += 1;
+    if (this.#scripts > SCRIPT_SPANS_MAX) return () => undefined;
+    const attributes = {
+      "db.system.name": "redis",
+      "db.operation.name": "EVALSHA",
+      "db.stored_procedure.name": name,
+      "coatcheck.partition": partition,
+      "coatcheck.sessions": weight,
+    };
+    const span = this.#tracer.startSpan(
+      `EVALSHA ${name}`,
+      { kind: SpanKind.CLIENT, attributes },
+      trace.setSpan(ROOT_CONTEXT, this.#span),
+    );
+    return (errorType) => {
+      endSpan(span, errorType);
+    };
+  }
+
+  end(code: GrpcCode, reason: string | undefined): void {
+    this.#span.setAttributes({
+      "rpc.status_code": GrpcCode[code],
+      "coatcheck.reason": reason,
+      "coatcheck.scripts": this.#scripts,
+    });
+    endSpan(this.#span, SERVER_ERRORS.has(code) ? GrpcCode[code] : undefined);
+  }
+}
+
+function endSpan(span: Span, errorType: string | undefined): void {
+  if (errorType !== undefined) {
+    span.setAttribute("error.type", errorType).setStatus({ code: SpanStatusCode.ERROR });
+  }
+  span.end();
+}
+
+/** Reads the caller's span. A header that is not well formed counts as none. */
+function parentOf(metadata: Metadata): Context {
+  const [header] = metadata.get("traceparent");
+  const parent = typeof header === "string" ? parseTraceParent(header) : null;
+  if (parent === null) return ROOT_CONTEXT;
+  return trace.setSpanContext(ROOT_CONTEXT, { ...parent, isRemote: true });
+}
