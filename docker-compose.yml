@@ -4,6 +4,11 @@
 #
 # The replicas listen on 127.0.0.1:7443 and 127.0.0.1:7444. Set REDIS_PASSWORD, to letters and
 # digits, in the environment or in a file `.env` beside this one; the default is for trying out.
+#
+# The profile `observability` adds Grafana on 127.0.0.1:3000, Prometheus on 9090 and Jaeger on 16686:
+#
+#   OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=http://jaeger:4318/v1/traces \
+#     docker compose --profile observability up --build
 
 x-authority: &authority
   build:
@@ -15,6 +20,9 @@ x-authority: &authority
     # The replicas have no certificate here. What they say in clear stays inside the network of
     # this file, and the published ports are on loopback. Anywhere else, give them TLS instead.
     COATCHECK_DANGEROUS_PLAINTEXT: "1"
+    # This port is not published.
+    COATCHECK_METRICS_LISTEN: "0.0.0.0:9464"
+    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: "${OTEL_EXPORTER_OTLP_TRACES_ENDPOINT:-}"
   depends_on:
     redis:
       condition: service_healthy
@@ -29,6 +37,12 @@ x-authority: &authority
   stop_grace_period: 30s
   restart: unless-stopped
   read_only: true
+  cap_drop: ["ALL"]
+  security_opt: ["no-new-privileges:true"]
+
+x-observability: &observability
+  profiles: ["observability"]
+  restart: unless-stopped
   cap_drop: ["ALL"]
   security_opt: ["no-new-privileges:true"]
 
@@ -79,6 +93,38 @@ services:
     <<: *authority
     ports:
       - "127.0.0.1:7444:7443"
+
+  prometheus:
+    <<: *observability
+    image: prom/prometheus:v3.5.0
+    volumes:
+      - ./server/observability:/etc/prometheus:ro
+    ports:
+      - "127.0.0.1:9090:9090"
+
+  grafana:
+    <<: *observability
+    image: grafana/grafana:12.1.0
+    environment:
+      # Everybody on this machine may look, and nobody can log in.
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_AUTH_BASIC_ENABLED: "false"
+      GF_AUTH_DISABLE_LOGIN_FORM: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/coatcheck/dashboard.json
+    volumes:
+      - ./server/observability/dashboard.json:/etc/coatcheck/dashboard.json:ro
+      - ./server/observability/grafana-dashboards.yml:/etc/grafana/provisioning/dashboards/coatcheck.yml:ro
+      - ./server/observability/grafana-datasources.yml:/etc/grafana/provisioning/datasources/coatcheck.yml:ro
+    ports:
+      - "127.0.0.1:3000:3000"
+
+  jaeger:
+    <<: *observability
+    image: jaegertracing/jaeger:2.9.0
+    ports:
+      - "127.0.0.1:16686:16686"
+      # For the spans of services on this machine.
+      - "127.0.0.1:4318:4318"
 
 volumes:
   redis-data:

@@ -1,12 +1,14 @@
 // `npm run generate` writes the generated files: from the .proto files the TypeScript in
 // proto/src/gen and the descriptors that reflection and load generators read, and from the
-// sources the tables of server/docs and of the SDK's README.
+// sources the tables of server/docs and of the SDK's README, and the dashboard.
 // `npm run generate -- --baseline` also renews the image that `buf breaking` compares with;
 // until 1.0 that needs a line in CHANGELOG.md.
 
+import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 
 import { generateInto, writeBaseline } from "./contract.js";
+import { DASHBOARD_PATH, renderDashboard } from "./dashboard.js";
 
 const { values } = parseArgs({ options: { baseline: { type: "boolean" } } });
 
@@ -21,4 +23,5 @@ if (failures.length === 0) {
   // Not before: the tables load the sources, which load the TypeScript that was just written.
   const { writeDocuments } = await import("./documents.js");
   await writeDocuments();
+  writeFileSync(DASHBOARD_PATH, await renderDashboard());
 }

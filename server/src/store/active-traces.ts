@@ -56,7 +56,8 @@ export async function traceScript<Result>(
   { partition, weight = 1 }: { readonly partition: number; readonly weight?: number },
   run: () => Promise<Result>,
 ): Promise<Result> {
-  const ends = active.map((trace) => trace.startScript({ name, partition, weight }));
+  // The items of one batch each name its trace.
+  const ends = [...new Set(active)].map((trace) => trace.startScript({ name, partition, weight }));
   let errorType: string | undefined;
   try {
     return await withTraces(NONE, run);

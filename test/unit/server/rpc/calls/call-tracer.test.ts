@@ -76,11 +76,12 @@ describe("the tracer of calls", () => {
   it("gives each call that shares a script a span, without the text of its error (S-59)", async () => {
     const sharing = [call(), call()].flatMap((each) => tracer.start(each) ?? []);
 
-    const run = withTraces(sharing, () =>
+    const run = withTraces([...sharing, ...sharing], () =>
       traceScript("shared", { partition: 0 }, () => Promise.reject(new StoreFullError("alice"))),
     );
 
     await expect(run).rejects.toThrow(StoreFullError);
+    expect(traces.spans()).toHaveLength(2);
     expect(new Set(traces.spans().map((span) => span.spanContext().traceId)).size).toBe(2);
     for (const { attributes, status, events } of traces.spans()) {
       expect([attributes["error.type"], status, events]).toEqual([

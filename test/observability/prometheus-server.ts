@@ -1,0 +1,59 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { startProcess } from "../support/child.js";
+import { eventually } from "../support/eventually.js";
+import { freePort } from "../support/free-port.js";
+
+/** One line of an answer: its labels, and its values by seconds since 1970. */
+export interface Line {
+  readonly metric: Readonly<Record<string, string>>;
+  readonly values: readonly (readonly [number, string])[];
+}
+
+/** A Prometheus that scrapes every second. */
+export interface Prometheus extends AsyncDisposable {
+  /** Evaluates PromQL for each second from an instant until now. Rejects for a wrong query. */
+  ask(query: string, sinceSeconds: number): Promise<readonly Line[]>;
+}
+
+/** Starts the `prometheus` on the PATH, and waits until it has scraped the address of each job. */
+export async function startPrometheus(jobs: Readonly<Record<string, string>>): Promise<Prometheus> {
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-prometheus-"));
+  const path = join(folder, "prometheus.yml");
+  const scraped = Object.entries(jobs).map(([name, target]) => ({
+    job_name: name,
+    scrape_interval: "1s",
+    static_configs: [{ targets: [target], labels: { instance: `${name}-a` } }],
+  }));
+  writeFileSync(path, JSON.stringify({ scrape_configs: scraped }));
+  const address = `127.0.0.1:${await freePort()}`;
+  const child = startProcess("prometheus", [
+    `--config.file=${path}`,
+    `--storage.tsdb.path=${folder}`,
+    `--web.listen-address=${address}`,
+  ]);
+  async function ask(query: string, sinceSeconds: number): Promise<readonly Line[]> {
+    const range = { start: String(sinceSeconds), end: String(nowSeconds()), step: "1" };
+    const body = new URLSearchParams({ query, ...range });
+    const response = await fetch(`http://${address}/api/v1/query_range`, { method: "POST", body });
+    if (!response.ok) throw new Error(`Cannot ask for ${query}: ${await response.text()}`);
+    return ((await response.json()) as { data: { result: Line[] } }).data.result;
+  }
+  await eventually(async () => (await ask("up == 1", nowSeconds())).length === scraped.length, {
+    intervalMs: 250,
+  });
+  return {
+    ask,
+    [Symbol.asyncDispose]: async () => {
+      await child.kill();
+      rmSync(folder, { recursive: true });
+    },
+  };
+}
+
+/** The whole seconds since 1970. */
+export function nowSeconds(): number {
+  return Math.floor(Date.now() / 1000);
+}
