@@ -11,10 +11,11 @@
 export const ARROWS = {
   server: {
     base: [],
+    tracing: [],
     session: ["base"],
     "session/rules": ["session"],
     "store/commands": ["session", "session/rules"],
-    store: ["base", "session", "store/commands"],
+    store: ["base", "tracing", "session", "store/commands"],
     "store/memory/trail": ["store", "store/commands"],
     "store/memory/partition": [
       ...["base", "session", "session/rules", "store", "store/commands", "store/memory/trail"],
@@ -24,6 +25,7 @@ export const ARROWS = {
     ],
     "store/redis/reply": ["session", "store/commands"],
     "store/redis/link": [
+      "tracing",
       ...["base", "session", "session/rules", "store", "store/commands", "store/redis/reply"],
     ],
     "store/redis/failover": [
@@ -43,7 +45,10 @@ export const ARROWS = {
     telemetry: ["base", "session", "store"],
     configuration: ["base", "session", "callers", "store/redis/link", "transport"],
     "configuration/environment": ["base", "session", "transport", "telemetry", "configuration"],
-    "rpc/wire": ["session", "session/rules", "store", "store/commands", "watch/tail", "watch/sync"],
+    "rpc/wire": [
+      ...["tracing", "session", "session/rules", "store", "store/commands"],
+      ...["watch/tail", "watch/sync"],
+    ],
     audit: ["base", "session", "store", "store/commands", "rpc/wire"],
     "rpc/rules": ["session", "store", "rpc/wire"],
     "rpc/admission": [
@@ -51,6 +56,7 @@ export const ARROWS = {
       ...["rpc/wire", "rpc/rules"],
     ],
     "rpc/calls": [
+      "tracing",
       ...["base", "session", "store", "store/commands", "watch/stream", "callers", "transport"],
       ...["rpc/wire", "rpc/admission"],
     ],

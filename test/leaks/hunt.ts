@@ -127,7 +127,8 @@ class Ground {
         COATCHECK_LOG_LEVEL: "debug",
         COATCHECK_AUDIT_FILE: this.#auditFile,
         ...this.#receiver.env,
-        OTEL_RESOURCE_ATTRIBUTES: planted && `planted=${withDigest(planted)}`,
+        OTEL_RESOURCE_ATTRIBUTES:
+          planted === undefined ? undefined : `planted=${withDigest(planted)}`,
         ...env,
         PLANTED: planted === undefined ? undefined : withDigest(planted),
       },

@@ -12,49 +12,59 @@ interface Fault {
   readonly alertsAfter?: readonly string[];
 }
 
-/** The faults, in the order in which they are played. */
-export const FAULTS: readonly Fault[] = [
-  {
-    title: "Redis hangs",
-    begin: ({ redis }) => {
-      redis.pause();
+/** Lists the faults in the order in which they are played. */
+export function listFaults(): readonly Fault[] {
+  return [
+    {
+      title: "Redis hangs",
+      begin: ({ redis }) => {
+        redis.pause();
+      },
+      alerts: [
+        "FeedOld",
+        "NotReady",
+        "ClientsInJeopardy",
+        "StaleAnswers",
+        "ValidationsUnavailable",
+      ],
+      end: ({ redis }) => {
+        redis.resume();
+      },
     },
-    alerts: ["FeedOld", "NotReady", "ClientsInJeopardy", "StaleAnswers", "ValidationsUnavailable"],
-    end: ({ redis }) => {
-      redis.resume();
+    {
+      title: "Redis is full",
+      begin: ({ tellRedis }) => tellRedis("CONFIG", "SET", "maxmemory", "1mb"),
+      alerts: ["RedisMemoryHigh", "RedisErrors"],
+      end: ({ tellRedis }) => tellRedis("CONFIG", "SET", "maxmemory", "16mb"),
     },
-  },
-  {
-    title: "Redis is full",
-    begin: ({ tellRedis }) => tellRedis("CONFIG", "SET", "maxmemory", "1mb"),
-    alerts: ["RedisMemoryHigh", "RedisErrors"],
-    end: ({ tellRedis }) => tellRedis("CONFIG", "SET", "maxmemory", "16mb"),
-  },
-  {
-    title: "Redis restarts from an old file",
-    prepare: async ({ issuer, tellRedis }) => {
-      await tellRedis("SAVE");
-      // Every client hears of an event in every partition, which Redis then loses.
-      await eventually(() => issuer.revokeTenant({ clientId: "kiosk", propagation: "everywhere" }));
+    {
+      title: "Redis restarts from an old file",
+      prepare: async ({ issuer, tellRedis }) => {
+        await tellRedis("SAVE");
+        // Every client hears of an event in every partition, which Redis then loses.
+        await eventually(() =>
+          issuer.revokeTenant({ clientId: "kiosk", propagation: "everywhere" }),
+        );
+      },
+      begin: ({ redis }) => redis.kill(),
+      alerts: ["StoreAway"],
+      end: ({ redis }) => redis.start(),
+      alertsAfter: ["Resets"],
     },
-    begin: ({ redis }) => redis.kill(),
-    alerts: ["StoreAway"],
-    end: ({ redis }) => redis.start(),
-    alertsAfter: ["Resets"],
-  },
-  {
-    title: "a stolen token",
-    begin: async ({ issuer, retired }) => {
-      await eventually(
-        async () => {
-          const rotation = await issuer.rotate(retired, { trigger: "periodic" });
-          return rotation.kind === "invalid" && rotation.outcome === "revoked";
-        },
-        { intervalMs: 500 },
-      );
-      // This Redis has no replica.
-      await eventually(() => issuer.revokeSubject("ada", { propagation: "replicated" }));
+    {
+      title: "a stolen token",
+      begin: async ({ issuer, retired }) => {
+        await eventually(
+          async () => {
+            const rotation = await issuer.rotate(retired, { trigger: "periodic" });
+            return rotation.kind === "invalid" && rotation.outcome === "revoked";
+          },
+          { intervalMs: 500 },
+        );
+        // This Redis has no replica.
+        await eventually(() => issuer.revokeSubject("ada", { propagation: "replicated" }));
+      },
+      alerts: ["TokenReuse", "PropagationShort", "CertificateExpiring"],
     },
-    alerts: ["TokenReuse", "PropagationShort", "CertificateExpiring"],
-  },
-];
+  ];
+}

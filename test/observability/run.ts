@@ -16,7 +16,7 @@ import { ROOT } from "../support/child.js";
 import { eventually } from "../support/eventually.js";
 import { print } from "../support/print.js";
 import { type Deployment, startDeployment } from "./deployment.js";
-import { FAULTS } from "./faults.js";
+import { listFaults } from "./faults.js";
 import { drawPanels, type Episode, type Point } from "./picture.js";
 import { type Line, nowSeconds, type Prometheus, startPrometheus } from "./prometheus-server.js";
 
@@ -99,7 +99,7 @@ async function playFaults({ prometheus, start }: Run, deployment: Deployment): P
   }
   const episodes: Episode[] = [];
   await sleep(CALM_MS);
-  for (const { title, prepare, begin, alerts, end, alertsAfter = [] } of FAULTS) {
+  for (const { title, prepare, begin, alerts, end, alertsAfter = [] } of listFaults()) {
     await eventually(deployment.isWarm, { intervalMs: 250 });
     await prepare?.(deployment);
     const since = nowSeconds();

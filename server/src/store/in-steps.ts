@@ -1,4 +1,4 @@
-import { bindTraces } from "./active-traces.js";
+import { bindTraces } from "../tracing/active-traces.js";
 
 /**
  * The most sessions that one script reads. It takes Redis about 2 ms for sessions of 8 KiB, and

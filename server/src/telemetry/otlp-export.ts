@@ -87,7 +87,7 @@ export function startOtlpExport(
     ...(hasTraces ? {} : { spanProcessors: [] }),
     metricReaders: reader === undefined ? [] : [reader],
     logRecordProcessors: [],
-    // The default is AsyncLocalStorage, which slows every promise: see store/active-traces.ts.
+    // The default is AsyncLocalStorage, which slows every promise: see tracing/active-traces.ts.
     contextManager: new StackContextManager(),
     textMapPropagator: null,
   });

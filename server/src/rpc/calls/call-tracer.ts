@@ -12,7 +12,7 @@ import {
 import { parseTraceParent } from "@opentelemetry/core";
 
 import type { Clock } from "../../base/clock.js";
-import { type CallTrace, type TracedScript, withTraces } from "../../store/active-traces.js";
+import { type CallTrace, type TracedScript, withTraces } from "../../tracing/active-traces.js";
 import type { RpcError } from "../wire/status.js";
 
 /*

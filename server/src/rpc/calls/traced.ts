@@ -1,5 +1,5 @@
-import { activeTraces, bindTraces } from "../../store/active-traces.js";
 import type { SessionStore } from "../../store/session-store.js";
+import { activeTraces, bindTraces } from "../../tracing/active-traces.js";
 
 /**
  * Returns the environment for the call that begins now. For a sampled call its store is bound to

@@ -1,11 +1,11 @@
 import { Session } from "@coatcheck/proto";
 
 import type { Keyring } from "../../session/cipher.js";
-import { bindTraces } from "../../store/active-traces.js";
 import type { RotateCommand } from "../../store/commands/rotate-session.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
+import { bindTraces } from "../../tracing/active-traces.js";
 import { keyUnavailable, opened, openFacts, sealFacts } from "./encrypted-facts.js";
 
 /**

@@ -1,6 +1,6 @@
 import { type Clock, systemClock } from "../../../base/clock.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
-import { activeTraces, traceScript } from "../../active-traces.js";
+import { activeTraces, traceScript } from "../../../tracing/active-traces.js";
 import type { AuditOrigin } from "../../commands/audit-origin.js";
 import { StoreUnavailableError } from "../../store-error.js";
 import type { CommandResult, MeterCommand } from "../../store-measure.js";
@@ -229,9 +229,7 @@ export class RedisLink {
       }
       if (code === "DEPOSED" && this.#isOpenElsewhere(call.partition)) this.#leave();
       const otherWay = code === undefined ? undefined : onRefusal?.(code);
-      if (otherWay !== undefined) {
-        return await otherWay;
-      }
+      if (otherWay !== undefined) return await otherWay;
       throw toStoreError(call.attempt, error);
     }
   }
@@ -266,9 +264,7 @@ export class RedisLink {
 
   /** Waits until the partition is open. All who wait share one pull. */
   async ready(partition: number): Promise<void> {
-    if (this.isOpen(partition)) {
-      return;
-    }
+    if (this.isOpen(partition)) return;
     const pending = this.#opening.get(partition);
     if (pending !== undefined) {
       await pending;

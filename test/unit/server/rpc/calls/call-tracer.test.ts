@@ -1,7 +1,7 @@
 import { CallTracer } from "#server/rpc/calls/call-tracer.js";
-import { activeTraces, traceScript, withTraces } from "#server/store/active-traces.js";
 import { inSteps, STEP_SESSIONS } from "#server/store/in-steps.js";
 import { StoreFullError } from "#server/store/store-error.js";
+import { activeTraces, traceScript, withTraces } from "#server/tracing/active-traces.js";
 import { Metadata } from "@grpc/grpc-js";
 import { SpanStatusCode } from "@opentelemetry/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
