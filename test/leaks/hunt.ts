@@ -127,8 +127,9 @@ class Ground {
         COATCHECK_LOG_LEVEL: "debug",
         COATCHECK_AUDIT_FILE: this.#auditFile,
         ...this.#receiver.env,
+        // Without its prefix: it is in every export, and the search stops after 20 shapes of tokens.
         OTEL_RESOURCE_ATTRIBUTES:
-          planted === undefined ? undefined : `planted=${withDigest(planted)}`,
+          planted === undefined ? undefined : `planted=${withDigest(planted).replace("cc1_", "")}`,
         ...env,
         PLANTED: planted === undefined ? undefined : withDigest(planted),
       },
