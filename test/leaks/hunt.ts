@@ -166,7 +166,7 @@ class Ground {
     await this.#client.set("planted", text);
     await this.#emptySlowlog();
     // A reason that an operator writes is kept as it is.
-    await this.#api?.revokeSubject({ subject: "nobody", reasonAdmin: text });
+    await eventually(() => this.#api?.revokeSubject({ subject: "nobody", reasonAdmin: text }));
   }
 
   async search(traces: Traces): Promise<Place[]> {

@@ -1,7 +1,7 @@
 import { createRequire } from "node:module";
 
 /** A span as it arrived. */
-export interface ReceivedSpan {
+interface ReceivedSpan {
   readonly name: string;
   readonly kind: string;
   readonly traceId: string;
