@@ -1,4 +1,4 @@
-import { context, type Context } from "@opentelemetry/api";
+import { context, type Context, trace } from "@opentelemetry/api";
 
 import type { Clock } from "../base/clock.js";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
@@ -94,9 +94,10 @@ export class Batcher {
     try {
       const deadlineMs = Math.min(...items.map((item) => this.#leftMs(item)));
       const calls = items.map(({ outgoing }) => outgoing.call);
+      const parents = items.flatMap((item) => trace.getSpan(item.trace) ?? []);
       for (const { outgoing } of items) outgoing.onSend();
       replies = await context.with(items[0]?.trace ?? context.active(), () =>
-        this.#transport.validateBatch?.(calls, { deadlineMs }),
+        this.#transport.validateBatch?.(calls, { deadlineMs, parents }),
       );
     } catch (thrown) {
       failure = toSessionAuthorityError(thrown);

@@ -9,6 +9,7 @@ import {
   type GetSessionResponse,
   type TouchSessionsResponse,
 } from "@coatcheck/proto";
+import type { Tracer } from "@opentelemetry/api";
 
 import type { Clock } from "../base/clock.js";
 import { OpenCalls } from "../base/open-calls.js";
@@ -63,6 +64,7 @@ interface GrpcTransportOptions {
   readonly serviceKey: ServiceKey | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
+  readonly tracer?: Tracer | undefined;
 }
 
 /** Builds the transport. It connects when the first call is made. */
@@ -106,7 +108,7 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
       endStream?.();
     },
   });
-  const parts = { channel: sessions, open, retries };
+  const parts = { channel: sessions, open, retries, tracer: options.tracer };
 
   return {
     ...validateCalls(parts),

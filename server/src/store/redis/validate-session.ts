@@ -1,5 +1,6 @@
 import { keyDigest, partitionOf } from "../../session/partition.js";
 import type { BindingField } from "../../session/rules/checks.js";
+import { activeTraces, type CallTrace, withTraces } from "../../tracing/active-traces.js";
 import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
 import { STEP_SESSIONS } from "../in-steps.js";
 import { StoreBehindError } from "../store-error.js";
@@ -22,6 +23,7 @@ import { encodeRevision, type Reply, ReplyList } from "./reply/reply.js";
 /** A command, and the ways to tell its caller. */
 interface Question {
   readonly command: ValidateCommand;
+  readonly traces: readonly CallTrace[];
   readonly resolve: (reply: ValidateReply) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -49,9 +51,10 @@ export function createValidate(
     new Promise((resolve, reject) => {
       if (unsent.size === 0) setImmediate(endTurn);
       const partition = partitionOf(command.sessionId);
+      const question = { command, traces: activeTraces(), resolve, reject };
       const questions = unsent.get(partition);
-      if (questions === undefined) unsent.set(partition, [{ command, resolve, reject }]);
-      else questions.push({ command, resolve, reject });
+      if (questions === undefined) unsent.set(partition, [question]);
+      else questions.push(question);
     });
 }
 
@@ -67,8 +70,14 @@ async function ask(
   }
   try {
     const call = toCall(link, partition, questions);
-    const reply = await link.run("validate_session", call, (code) =>
-      code === "MISCONF" ? link.send("validate_readonly", call, splitAtError) : splitAtError(code),
+    const traces: CallTrace[] = [];
+    for (const question of questions) traces.push(...question.traces);
+    const reply = await withTraces(traces, () =>
+      link.run("validate_session", call, (code) =>
+        code === "MISCONF"
+          ? link.send("validate_readonly", call, splitAtError)
+          : splitAtError(code),
+      ),
     );
     if (reply === null && questions.length > 1) {
       for (const question of questions) void ask(link, partition, [question]);
