@@ -204,9 +204,7 @@ export class Replica {
       codec: eventCodec,
       options: OPTIONS,
       counters: this.counters,
-      onNews: () => {
-        this.tails[partition]?.publish();
-      },
+      onNews: () => undefined,
     });
   }
 
@@ -237,7 +235,7 @@ function encode(message: StreamMessage): Uint8Array {
         maxStalenessMs: L_MS,
       });
     case "batch":
-      return message.bytes;
+      return eventCodec.join(message.parts.map(({ bytes }) => bytes));
     case "progress":
       return eventCodec.progress(message.ranges);
     case "reset":

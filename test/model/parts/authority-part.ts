@@ -102,7 +102,7 @@ export class AuthorityPart {
         maxStalenessMs,
         ringCapacity,
         // Time stands still here: nothing may wait for it.
-        coalesceMs: 0,
+        streamsPerTurnMin: Infinity,
         syncPullSpacingMs: 0,
       }),
     };

@@ -51,15 +51,9 @@ export const eventCodec: WatchCodec = {
     WireEvent.encode(toWireEvent(event), new BinaryWriter().uint32(tag(EVENTS_FIELD)).fork())
       .join()
       .finish(),
-  batch: (range, events) => {
-    const rangeField = encodeRange(range);
-    let length = rangeField.length;
-    for (const event of events) {
-      length += event.length;
-    }
-    const head = new BinaryWriter().uint32(tag(BATCH_FIELD)).uint32(length).finish();
-    return Buffer.concat([head, rangeField, ...events], head.length + length);
-  },
+  batch: (range, events) => encodeBatch([encodeRange(range), ...events]),
+  join: (batches) =>
+    (batches.length === 1 ? batches[0] : undefined) ?? encodeBatch(batches.map(fieldsOf)),
   progress: (ranges) =>
     encodeResponse({ $case: "progress", value: { ranges: ranges.map(toWireRange) } }),
   opened: ({ position, deploymentId, maxStalenessMs, coverage }) =>
@@ -165,6 +159,17 @@ function toWireCoverage(coverage: Coverage | undefined): WireCoverage | undefine
 function toWireRange(range: EventRange): WireRange {
   const fromExclusive: WireRevision = toWireRevision(range.fromExclusive);
   return { fromExclusive, through: toWireRevision(range.through) };
+}
+
+function encodeBatch(fields: readonly Uint8Array[]): Uint8Array {
+  const length = fields.reduce((sum, field) => sum + field.length, 0);
+  const head = new BinaryWriter().uint32(tag(BATCH_FIELD)).uint32(length).finish();
+  return Buffer.concat([head, ...fields], head.length + length);
+}
+
+/** Strips a batch of its tag, which is one byte, and its length, whose last byte is below 0x80. */
+function fieldsOf(batch: Uint8Array): Uint8Array {
+  return batch.subarray(batch.findIndex((byte, index) => index > 0 && byte < 0x80) + 1);
 }
 
 function encodeRange(range: EventRange): Uint8Array {

@@ -25,6 +25,9 @@ const WITNESS_WAITS_MS = [10, 20, 40, 80, 120, 130];
 /** The longest wait of the line of revocations for that of calls before it opens a partition, in ms. */
 const CALLS_FIRST_MS = 200;
 
+/** The calls under way with which a revocation still brings its own pull: those of the one before. */
+const QUIET_CALLS_MAX = 2;
+
 /** The parts of the log. */
 interface LogOptions {
   readonly lines: Lines;
@@ -33,6 +36,8 @@ interface LogOptions {
   readonly clock: Clock;
   /** Told what pulls find out about the history. */
   readonly report: HistoryReport;
+  /** False where there are no nudges, and timers find the news. */
+  readonly pubSub: boolean;
 }
 
 /**
@@ -56,6 +61,7 @@ export class RedisLog implements RevocationLog {
   readonly #leaseMaxMs: number;
   readonly #clock: Clock;
   readonly #report: HistoryReport;
+  readonly #pubSub: boolean;
   /** The instants at which calls were last seen to be served, by partition. */
   readonly #servedAtMs: number[];
   /** The partitions whose latest events were read when they were opened first. */
@@ -64,11 +70,12 @@ export class RedisLog implements RevocationLog {
   #deploymentId = randomBase62(22);
   #isNamed = false;
 
-  constructor({ lines, leaseMaxMs, clock, report }: LogOptions) {
+  constructor({ lines, leaseMaxMs, clock, report, pubSub }: LogOptions) {
     this.#lines = lines;
     this.#leaseMaxMs = leaseMaxMs;
     this.#clock = clock;
     this.#report = report;
+    this.#pubSub = pubSub;
     this.#servedAtMs = Array<number>(PARTITION_COUNT).fill(clock.monotonicMs());
     lines.calls.openWith(async (partition) => {
       await this.#pull(lines.calls, { partition, from: undefined, limit: 1 });
@@ -123,6 +130,20 @@ export class RedisLog implements RevocationLog {
   /** Tells the listeners that a partition probably has news. */
   nudge(partition: number): void {
     this.#listeners.tell(partition);
+  }
+
+  /**
+   * Runs a revocation and nudges for it before its answer. The pull then follows it on the same
+   * connection, and streams have the event when the caller has its OK. Not on a busy line: Redis's
+   * own nudge causes a pull as well, and two for each revocation would slow a storm down.
+   *
+   * The events in the revocation's reply are not used: only a pull compares histories.
+   */
+  async withNudge<Result>(partition: number, revoke: () => Promise<Result>): Promise<Result> {
+    const isQuiet = this.#lines.revocations.outstanding.weight <= QUIET_CALLS_MAX;
+    const result = revoke();
+    if (isQuiet && this.#pubSub) this.nudge(partition);
+    return await result;
   }
 
   /** Resolves once the line of calls has a connection again, and was pulled there or refused. */

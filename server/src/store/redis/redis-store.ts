@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 
 import { type Clock, systemClock, type Timer } from "../../base/clock.js";
 import { type Log, silentLog } from "../../base/log.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
+import { PARTITION_COUNT, partitionOf } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
@@ -162,6 +162,7 @@ class RedisStore implements Store {
       leaseMaxMs: options.maxStalenessMs,
       clock,
       report: this.#report,
+      pubSub,
     });
     this.log = this.#log;
     this.#subscriber = pubSub
@@ -259,6 +260,7 @@ class RedisStore implements Store {
 
   #createSessions(): SessionStore {
     const { calls: link, revocations } = this.#lines;
+    const log = this.#log;
     const { auditRetentionMs = AUDIT_RETENTION_MS } = this.#options;
     return {
       create: (command, isAwaited) => createSession(link, command, isAwaited),
@@ -274,9 +276,12 @@ class RedisStore implements Store {
       rewrite: (command) => rewriteSession(link, command),
       rotate: (command) => rotateSession(link, command),
       replace: (command) => replaceSession(link, command),
-      revoke: (command) => revokeSession(revocations, command),
+      revoke: (command) =>
+        log.withNudge(partitionOf(command.sessionId), () => revokeSession(revocations, command)),
       revokeScope: async (command) => {
-        const result = await revokeScope(revocations, command);
+        const result = await log.withNudge(command.partition, () =>
+          revokeScope(revocations, command),
+        );
         if (command.scope.kind !== "subject") this.#settler.hurry(command.partition);
         return result;
       },

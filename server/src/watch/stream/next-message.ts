@@ -2,7 +2,8 @@ import { PARTITION_COUNT } from "../../session/partition.js";
 import { compareRevisions, type Revision } from "../../session/revision.js";
 import type { FrameAnswer, FrameRequest } from "../tail/event-frame.js";
 import type { TenantFilter } from "../tail/tenant-filter.js";
-import type { BatchMessage, StreamMessage } from "./stream-message.js";
+import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "../tail/watch-options.js";
+import type { BatchPart, StreamMessage } from "./stream-message.js";
 import {
   type CursorChange,
   type FollowingCursor,
@@ -25,6 +26,7 @@ import {
  * 3. Reset goes before anything that speaks of its partition, and so before all the rest.
  * 4. Progress goes before news, or a partition that never rests would keep the others waiting.
  * 5. News comes from one partition after another, so that a busy one does not hold up the rest.
+ *    A message takes that of as many partitions as fit (P-115).
  *
  * Ranges of one partition join without a hole (I6), revisions only grow (I5), and nothing that the
  * client was told is said again (I7): every range starts at the `announced` of its cursor.
@@ -37,8 +39,6 @@ import {
 /** The tail of one partition, as far as a stream looks at it. `PartitionTail` is one. */
 export interface TailView {
   readonly ring: RingView;
-  /** The last revision that streams may see; undefined until the first pull. */
-  readonly published: Revision | undefined;
   /** The next stretch of the log, from memory. */
   frame(request: FrameRequest): FrameAnswer;
 }
@@ -119,9 +119,12 @@ function progress(cursors: readonly PartitionCursor[]): StreamMessage {
   };
 }
 
-/** Looks at one partition after another, until one has events for the client. */
+/** Looks at one partition after another, until the message is full. */
 function newsOf(state: StreamState, tails: readonly TailView[], nowMs: number): NextStep {
   const changes: CursorChange[] = [];
+  const parts: BatchPart[] = [];
+  let events = 0;
+  let bytes = 0;
   let readAtMs = Infinity;
   for (let turn = 0; turn < PARTITION_COUNT; turn += 1) {
     const partition = (state.turn + turn) % PARTITION_COUNT;
@@ -133,12 +136,17 @@ function newsOf(state: StreamState, tails: readonly TailView[], nowMs: number): 
         changes.push({ partition, cursor: look.cursor });
       }
       if (look.batch !== undefined) {
-        return { kind: "say", message: look.batch, changes };
+        events += look.batch.events;
+        bytes += look.batch.bytes.length;
+        if (parts.length > 0 && (events > FRAME_EVENTS_MAX || bytes > FRAME_BYTES_MAX)) break;
+        parts.push(look.batch);
       }
       readAtMs = Math.min(readAtMs, look.readAtMs ?? Infinity);
     }
   }
-  return afterLooking(state, { changes, readAtMs, nowMs });
+  return parts.length > 0
+    ? { kind: "say", message: { kind: "batch", parts }, changes }
+    : afterLooking(state, { changes, readAtMs, nowMs });
 }
 
 /** The step where no partition has events: nothing was said of those that changed on the way. */
@@ -166,12 +174,12 @@ function afterLooking(
 }
 
 /** True if there is nothing to look at. It costs next to nothing, for most partitions are. */
-function isAtRest(cursor: PartitionCursor, { published }: TailView): boolean {
+function isAtRest(cursor: PartitionCursor, { ring }: TailView): boolean {
   switch (cursor.kind) {
     case "absent":
       return false;
     case "following":
-      return published === undefined || compareRevisions(cursor.scanned, published) >= 0;
+      return ring === undefined || compareRevisions(cursor.scanned, ring.head) >= 0;
     case "reading":
     case "reset":
       return true;
@@ -181,7 +189,7 @@ function isAtRest(cursor: PartitionCursor, { published }: TailView): boolean {
 /** A partition as it was found: with events for the client, or with an instant to read it at. */
 interface Look {
   readonly cursor: PartitionCursor;
-  readonly batch?: BatchMessage;
+  readonly batch?: BatchPart;
   readonly readAtMs?: number;
 }
 
@@ -215,9 +223,9 @@ function lookOn(cursor: FollowingCursor, tail: TailView, { filter, nowMs }: Look
       case "reset":
         return { cursor: { kind: "reset", at: answer.at, reason: answer.reason } };
       case "frame": {
-        const { bytes, through } = answer.frame;
+        const { bytes, through, events } = answer.frame;
         if (bytes !== undefined) {
-          return { cursor: at, batch: { kind: "batch", through, bytes } };
+          return { cursor: at, batch: { through, bytes, events } };
         }
         at = { ...at, scanned: through };
       }

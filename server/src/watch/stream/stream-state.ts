@@ -225,8 +225,10 @@ export function finishWriting(state: StreamState, nowMs: number): void {
     case "opened":
       return;
     case "batch":
-      tell(state, message.through);
-      state.turn = (message.through.partition + 1) % PARTITION_COUNT;
+      for (const { through } of message.parts) {
+        tell(state, through);
+        state.turn = (through.partition + 1) % PARTITION_COUNT;
+      }
       return;
     case "progress":
       for (const { through } of message.ranges) {

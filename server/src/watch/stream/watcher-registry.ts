@@ -1,4 +1,5 @@
 import type { Revision } from "../../session/revision.js";
+import { StreamPacer } from "./stream-pacer.js";
 import { TooManyWatchersError, WatchDrainingError } from "./watch-error.js";
 import type { WatchSink } from "./watch-sink.js";
 import {
@@ -43,14 +44,15 @@ export class WatcherRegistry {
     refused: 0,
     closed: { ended: 0, drained: 0, "too-slow": 0, behind: 0 },
   };
-  readonly #environment: WatcherEnvironment;
+  readonly #environment: WatcherEnvironment & { readonly pacer: StreamPacer };
   readonly #watchers = new Map<Watcher, { readonly number: number; readonly openedAtMs: number }>();
   readonly #streaming = new Map<string, number>();
   #isDraining = false;
   #onEmpty: (() => void)[] = [];
 
   constructor(environment: WatcherEnvironment) {
-    this.#environment = environment;
+    const pacer = new StreamPacer(environment.options.streamsPerTurnMin, () => this.size);
+    this.#environment = { ...environment, pacer };
   }
 
   /** The number of watchers now. */

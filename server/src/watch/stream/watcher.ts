@@ -9,6 +9,7 @@ import type { WatchOptions } from "../tail/watch-options.js";
 import { nextMessage, type NextStep } from "./next-message.js";
 import { nextDeadlineMs, passedDeadline } from "./stream-deadlines.js";
 import type { StreamMessage } from "./stream-message.js";
+import type { StreamPacer } from "./stream-pacer.js";
 import {
   askToReconnect,
   changeCursors,
@@ -57,6 +58,7 @@ export interface WatcherEnvironment {
 export class Watcher {
   readonly identity: WatcherIdentity;
   readonly #environment: WatcherEnvironment;
+  readonly #pacer: StreamPacer;
   readonly #deploymentId: string;
   readonly #coverage: Coverage;
   readonly #sink: WatchSink;
@@ -66,13 +68,14 @@ export class Watcher {
 
   /** @param ageShare 0 to 1: the part of the tenth that ages may differ by which is taken off. */
   constructor(
-    environment: WatcherEnvironment,
+    environment: WatcherEnvironment & { readonly pacer: StreamPacer },
     start: WatchStart & { readonly ageShare: number },
     sink: WatchSink,
   ) {
     const { clock, options } = environment;
     this.identity = start.identity;
     this.#environment = environment;
+    this.#pacer = environment.pacer;
     this.#coverage = start.filter.coverage;
     this.#deploymentId = start.deploymentId;
     this.#sink = sink;
@@ -157,6 +160,8 @@ export class Watcher {
   /** The write loop. */
   async #follow(): Promise<CloseCause> {
     for (;;) {
+      const turn = this.#pacer.admit();
+      if (turn !== undefined) await turn;
       const { phase } = this.#state;
       if (phase.kind === "closed") {
         return phase.cause;
@@ -234,7 +239,7 @@ export class Watcher {
           coverage: this.#coverage,
         });
       case "batch":
-        return message.bytes;
+        return codec.join(message.parts.map(({ bytes }) => bytes));
       case "progress":
         return codec.progress(message.ranges);
       case "reset":

@@ -10,6 +10,8 @@ export interface EventFrame {
   readonly through: Revision;
   /** Undefined where the filter let no event through: nothing needs sending. */
   readonly bytes: Uint8Array | undefined;
+  /** The number of events in the message. */
+  readonly events: number;
 }
 
 /** A request of one watcher for its next stretch of the log. */
@@ -78,6 +80,7 @@ function frameOf(
 ): EventFrame {
   return {
     through,
+    events: chosen.length,
     bytes: chosen.length === 0 ? undefined : codec.batch({ fromExclusive, through }, chosen),
   };
 }

@@ -1,4 +1,4 @@
-import type { Revision } from "../../session/revision.js";
+import { compareRevisions, type Revision } from "../../session/revision.js";
 import type { EventFrame, FrameRequest } from "./event-frame.js";
 
 // Watchers that keep up ask for the same few stretches; the rest are made again.
@@ -7,9 +7,26 @@ const FRAMES_MAX = 32;
 /** Keeps the latest frames of one partition, so that watchers at the same place share them. */
 export class FrameCache {
   readonly #frames = new Map<string, EventFrame>();
+  /** Watchers in a row mostly ask for the same, and comparing costs less than making a key. */
+  #last: { request: FrameRequest; through: Revision; frame: EventFrame } | undefined;
 
   /** Returns the frame for this request up to `through`, made once. */
   get(request: FrameRequest, through: Revision, make: () => EventFrame): EventFrame {
+    const last = this.#last;
+    if (
+      last?.request.filter.key === request.filter.key &&
+      compareRevisions(last.request.announced, request.announced) === 0 &&
+      compareRevisions(last.request.scanned, request.scanned) === 0 &&
+      compareRevisions(last.through, through) === 0
+    ) {
+      return last.frame;
+    }
+    const frame = this.#find(request, through, make);
+    this.#last = { request, through, frame };
+    return frame;
+  }
+
+  #find(request: FrameRequest, through: Revision, make: () => EventFrame): EventFrame {
     const key = [
       placeKey(request.announced),
       placeKey(request.scanned),

@@ -30,9 +30,6 @@ import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-op
  * head. Every watcher is then before the ring and has to read the log with its
  * own cursor, and that answer is the resume table: it goes on, or it is reset.
  * There is no way around the table, so there is no silent gap.
- *
- * `published` trails the ring's head by a few milliseconds: watchers see news
- * in common steps, and so share the messages made of them.
  */
 
 /** The parts that a tail shares with its hub. */
@@ -42,8 +39,8 @@ interface TailEnvironment {
   readonly codec: WatchCodec;
   readonly options: WatchOptions;
   readonly counters: TailCounters;
-  /** Called when a partition has news. */
-  readonly onNews: (partition: number) => void;
+  /** Called when the partition has news. */
+  readonly onNews: () => void;
 }
 
 /** The counts of all tails of a replica, for tests and statistics. */
@@ -65,7 +62,6 @@ export class PartitionTail {
   readonly #reader: LogReader;
   readonly #puller: Puller;
   #ring: EventRing | undefined;
-  #published: Revision | undefined;
   #logHead: Revision | undefined;
   #pulledAtMs = -Infinity;
 
@@ -89,15 +85,6 @@ export class PartitionTail {
   /** The events in memory; undefined until the first pull. */
   get ring(): EventRing | undefined {
     return this.#ring;
-  }
-
-  /**
-   * The last revision that watchers may see; undefined until the first pull.
-   *
-   * @public Read as a `TailView`.
-   */
-  get published(): Revision | undefined {
-    return this.#published;
   }
 
   /** The head of the log as the last successful pull found it. */
@@ -125,11 +112,6 @@ export class PartitionTail {
     this.#puller.abandonSilentPull(silentMs);
   }
 
-  /** Lets watchers see everything in the ring. */
-  publish(): void {
-    this.#published = this.#ring?.head;
-  }
-
   /**
    * Returns the next message for a cursor, from memory.
    *
@@ -137,19 +119,14 @@ export class PartitionTail {
    */
   frame(request: FrameRequest): FrameAnswer {
     const ring = this.#ring;
-    const published = this.#published;
-    if (
-      ring === undefined ||
-      published === undefined ||
-      compareRevisions(request.scanned, published) >= 0
-    ) {
+    if (ring === undefined || compareRevisions(request.scanned, ring.head) >= 0) {
       return { kind: "idle" };
     }
     if (ring.locate(request.scanned) === "before") {
       return this.#frameFromLog(request);
     }
-    const entries = ring.slice(request.scanned, published, FRAME_EVENTS_MAX);
-    const through = entries.at(-1)?.revision ?? published;
+    const entries = ring.slice(request.scanned, ring.head, FRAME_EVENTS_MAX);
+    const through = entries.at(-1)?.revision ?? ring.head;
     return { kind: "frame", frame: this.#sharedFrame(request, { entries, through }) };
   }
 
@@ -202,7 +179,7 @@ export class PartitionTail {
     this.#logHead = result.head;
     this.#pulledAtMs = this.#environment.clock.monotonicMs();
     if (before === undefined || compareRevisions(before, ring.head) !== 0) {
-      this.#environment.onNews(this.partition);
+      this.#environment.onNews();
     }
     return { head: result.head, hasMore: compareRevisions(ring.head, result.head) < 0 };
   }
@@ -211,7 +188,6 @@ export class PartitionTail {
     const ring = this.#ring;
     if (ring === undefined) {
       this.#ring = new EventRing(this.#environment.options.ringCapacity, result.head);
-      this.#published = result.head;
       return this.#ring;
     }
     if (isNextStretch(ring, result)) {
@@ -228,7 +204,6 @@ export class PartitionTail {
     this.#environment.counters.restarts += 1;
     this.#reader.clear();
     ring.restart(at);
-    this.#published = at;
   }
 
   #toEntry(event: RevocationEvent): RingEntry {

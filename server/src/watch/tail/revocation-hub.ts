@@ -8,7 +8,7 @@ import type { WatchOptions } from "./watch-options.js";
 
 /*
  * Follows the log for all watchers of a replica. However many there are, each partition of
- * the log is followed once, each event is encoded once, and each message is put
+ * the log is followed once, each event is encoded once, and each frame is put
  * together once.
  *
  * Three things start a pull: a nudge from the store, which makes revocations
@@ -17,10 +17,7 @@ import type { WatchOptions } from "./watch-options.js";
  * know the head as it is now. The timer pulls all partitions in one turn of the
  * event loop, so that a pipelining store sends one write.
  *
- * News is coalesced here and not in the watchers: the first goes out at once,
- * what follows within 5 ms goes out together, and all watchers stop at the same
- * revisions. Without that, a thousand watchers of a burst would each cut the
- * log into messages of their own.
+ * Watchers are told of news at once. `stream/stream-pacer.ts` decides when each of them writes.
  */
 
 /** The parts that a hub works with. */
@@ -44,15 +41,12 @@ export class RevocationHub {
   };
   readonly #environment: RevocationHubEnvironment;
   readonly #listeners = new Set<() => void>();
-  readonly #news = new Set<number>();
-  #publishedAtMs = -Infinity;
-  #publishTimer: Timer | undefined;
   #pullTimer: Timer | undefined;
   #unsubscribe: (() => void) | undefined;
 
   constructor(environment: RevocationHubEnvironment) {
     this.#environment = environment;
-    const tail = { ...environment, counters: this.counters, onNews: this.#onNews.bind(this) };
+    const tail = { ...environment, counters: this.counters, onNews: this.#publish.bind(this) };
     this.tails = Array.from(
       { length: PARTITION_COUNT },
       (_, partition) => new PartitionTail(partition, tail),
@@ -74,7 +68,6 @@ export class RevocationHub {
   stop(): void {
     this.#unsubscribe?.();
     this.#pullTimer?.cancel();
-    this.#publishTimer?.cancel();
     for (const tail of this.tails) {
       tail.stop();
     }
@@ -135,29 +128,7 @@ export class RevocationHub {
     });
   }
 
-  #onNews(partition: number): void {
-    this.#news.add(partition);
-    if (this.#publishTimer !== undefined) {
-      return;
-    }
-    const { clock, options } = this.#environment;
-    const waitMs = this.#publishedAtMs + options.coalesceMs - clock.monotonicMs();
-    if (waitMs <= 0) {
-      this.#publish();
-      return;
-    }
-    this.#publishTimer = clock.setTimer(waitMs, () => {
-      this.#publishTimer = undefined;
-      this.#publish();
-    });
-  }
-
   #publish(): void {
-    this.#publishedAtMs = this.#environment.clock.monotonicMs();
-    for (const partition of this.#news) {
-      this.tails[partition]?.publish();
-    }
-    this.#news.clear();
     for (const listener of this.#listeners) {
       listener();
     }

@@ -39,6 +39,8 @@ export interface WatchCodec {
   encodeEvent(event: RevocationEvent): Uint8Array;
   /** Encodes one message with a range, and events that `encodeEvent` made. */
   batch(range: EventRange, events: readonly Uint8Array[]): Uint8Array;
+  /** Makes one message of those that `batch` made for different partitions. */
+  join(batches: readonly Uint8Array[]): Uint8Array;
   progress(ranges: readonly EventRange[]): Uint8Array;
   opened(opening: Opening): Uint8Array;
   reset(reset: PositionReset): Uint8Array;

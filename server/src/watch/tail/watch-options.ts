@@ -24,12 +24,12 @@ export interface WatchOptions {
    */
   readonly syncPullSpacingMs: number;
   /**
-   * The time that news waits for more after the last news went out, in ms.
-   * Raising it saves messages and costs latency.
+   * The streams that may write in one turn of the event loop, or a sixteenth of all where that is
+   * more. Raising it makes calls wait longer while news goes out.
    *
-   * @default 5
+   * @default 32
    */
-  readonly coalesceMs: number;
+  readonly streamsPerTurnMin: number;
   /**
    * The most streams held at once. Each costs a few KB and a share of the event loop.
    *
@@ -71,7 +71,7 @@ export function resolveWatchOptions(
     ringCapacity: 4096,
     pullIntervalMs: 100,
     syncPullSpacingMs: 20,
-    coalesceMs: 5,
+    streamsPerTurnMin: 32,
     watchersMax: 10_000,
     watchAgeMaxMs: 1_800_000,
     reconnectWithinMs: 5000,

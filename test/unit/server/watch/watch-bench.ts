@@ -98,7 +98,12 @@ export class WatchBench {
       log,
       clock: this.clock,
       codec,
-      options: resolveWatchOptions({ maxStalenessMs: MAX_STALENESS_MS, ...options }),
+      options: resolveWatchOptions({
+        maxStalenessMs: MAX_STALENESS_MS,
+        // The manual clock would run ahead of streams that wait for a turn of the event loop.
+        streamsPerTurnMin: Infinity,
+        ...options,
+      }),
     };
     this.hub = new RevocationHub(environment);
     this.#countListeners();

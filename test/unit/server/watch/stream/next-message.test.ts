@@ -28,7 +28,6 @@ function at(partition: number, sequence: number): Revision {
 class Tails {
   readonly views: TailView[] = Array.from({ length: 16 }, (_, partition) => ({
     ring: new EventRing(4, at(partition, 10)),
-    published: at(partition, 10),
     frame: () => ({ kind: "idle" }),
   }));
 
@@ -37,15 +36,14 @@ class Tails {
     const left = [...answers];
     this.views[partition] = {
       ring: new EventRing(4, at(partition, 20)),
-      published: at(partition, 20),
       frame: () => left.shift() ?? { kind: "idle" },
     };
   }
 }
 
-function frame(through: Revision, text?: string): FrameAnswer {
+function frame(through: Revision, text?: string, events = 1): FrameAnswer {
   const bytes = text === undefined ? undefined : new TextEncoder().encode(text);
-  return { kind: "frame", frame: { through, bytes } };
+  return { kind: "frame", frame: { through, bytes, events } };
 }
 
 /** A stream that has been told of sequence 10 in every partition, at the instant 0. */
@@ -153,18 +151,22 @@ describe("nextMessage", () => {
     ).toEqual({ fromExclusive: at(4, 10), through: at(4, 20) });
   });
 
-  it("takes partitions in turns", () => {
+  it("takes partitions in turns, as many as fit in a message", () => {
     const tails = new Tails();
     const state = openStream(tails);
-    tails.news(0, frame(at(0, 12), "a"), frame(at(0, 14), "b"));
-    tails.news(9, frame(at(9, 20), "c"));
+    tails.news(0, frame(at(0, 12), "a", 256), frame(at(0, 14), "b"));
+    tails.news(9, frame(at(9, 20), "c"), frame(at(9, 20), "c"));
 
-    const told = [1, 2, 3].map((nowMs) => {
+    const told = [1, 2].map((nowMs) => {
       const next = step(state, tails, nowMs);
-      return next.kind === "say" && next.message.kind === "batch" && next.message.through;
+      return (
+        next.kind === "say" &&
+        next.message.kind === "batch" &&
+        next.message.parts.map(({ through }) => through)
+      );
     });
 
-    expect(told).toEqual([at(0, 12), at(9, 20), at(0, 14)]);
+    expect(told).toEqual([[at(0, 12)], [at(9, 20), at(0, 14)]]);
   });
 
   it("asks for a read of the log once, and again only a while after it failed", () => {

@@ -187,7 +187,7 @@ describe("RevocationHub", () => {
     expect(bench.hub.counters.restarts).toBe(1);
   });
 
-  it("publishes the first event at once and the next ones together within 5 ms", async () => {
+  it("publishes every event without waiting for the clock, P-97", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open();
     await bench.pass(10);
@@ -196,12 +196,9 @@ describe("RevocationHub", () => {
     await bench.pass(0);
     expect(sink.events()).toHaveLength(1);
     bench.log.append(1);
-    bench.log.append(1);
-    await bench.pass(4);
-    expect(sink.events()).toHaveLength(1);
-    await bench.pass(1);
+    await bench.pass(0);
 
-    expect(sink.events()).toHaveLength(3);
+    expect(sink.events()).toHaveLength(2);
     expect(sink.kinds().filter((kind) => kind === "batch")).toHaveLength(2);
   });
 
