@@ -253,6 +253,7 @@ if recovered then
   command.issued_first = text(first_gen) .. '-' .. text(first_seq)
   command.auth = recovered.auth
 end
+local id, revision = string.sub(KEYS[2], #prefix + 3), place()
 local used_at = imported and now - imported.unused or now
 local kept_until = absolute + math.max(command.retention, command.window)
 local fields = {
@@ -260,7 +261,7 @@ local fields = {
   'subject', command.subject, 'issued', issued, 'created', text(created), 'absolute', text(absolute),
   'idle', text(command.idle), 'last', text(used_at), 'touch', text(command.touch), 'version', version_text(1, ARGV[4]),
   'updated', text(now), 'tenant_id', command.tenant_id, 'grace', text(command.grace),
-  'retention', text(command.retention), 'family', write_family(place(), command.token),
+  'retention', text(command.retention), 'family', write_family(revision, command.token),
 }
 local optional = { 'subject_id', 'auth', 'window', 'recovery', 'aal', 'amr', 'bind', 'ip', 'ip_v4', 'ip_v6', 'agent',
   'device', 'issued_first' }
@@ -275,13 +276,17 @@ fields[#fields + 1] = 'facts'
 fields[#fields + 1] = ARGV[4]
 audit({
   id = command.event, tenant = command.tenant_id, subject = command.subject_id,
-  session = string.sub(KEYS[2], #prefix + 3), rev = place(),
+  session = id, rev = revision,
 })
 redis.call('HSET', KEYS[2], unpack(fields))
 redis.call('PEXPIREAT', KEYS[2], text(kept_until + (has_archive() and ARCHIVE_GRACE_MS or 0)))
 
+-- The fields that the rest needs, as load_session would read them back.
+local s = recovered and load_session(KEYS[2]) or {
+  id = id, tenant = command.tenant, subject = command.subject, gen = head.gen, seq = head.seq, created = created,
+  absolute = absolute, idle = command.idle, last = used_at, version = 1, updated = now, facts = ARGV[4],
+}
 -- The new id before the dead ones leave: an index that is never empty keeps its cutoff.
-local s = load_session(KEYS[2])
 if command.subject ~= '' then
   redis.call('ZADD', index_key(command.subject), text(created), s.id)
 end
@@ -292,13 +297,13 @@ clear_away()
 if recovered then
   hand_over(recovered, s)
 end
-redis.call('HSET', head_key, 'now', text(now))
+keep_time(0)
 local longest = tonumber(redis.call('HGET', head_key, 'amax') or 0)
 if command.absolute + command.window > longest then
   redis.call('HSET', head_key, 'amax', text(command.absolute + command.window))
 end
 
-local result = { s.id, command.nonce, command.token, table.concat(progress.ended, ' '), place() }
+local result = { s.id, command.nonce, command.token, table.concat(progress.ended, ' '), revision }
 remember('create', result)
 if imported then
   write_ticket(imported.ticket, s.id, imported.keep)

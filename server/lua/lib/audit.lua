@@ -14,7 +14,7 @@ local AUDIT_FIELDS = {
 
 -- The chain of an owner's newest entry; empty where it has none.
 local function newest_chain(key, owner)
-  local place = redis.call('LINDEX', key .. ':o:' .. owner, -1)
+  local place = redis.call('LINDEX', key .. ':o:' .. owner, '-1')
   local entry = place and redis.call('ZRANGE', key, place, place, 'BYSCORE')[1]
   return entry and string.sub(entry, 1, CHAIN_LENGTH) or ''
 end
@@ -38,8 +38,9 @@ local function append_audit(trail, max, entry)
   local chain = redis.sha1hex(newest_chain(key, owner) .. place .. content)
   redis.call('ZADD', key, place, chain .. content)
   redis.call('RPUSH', key .. ':o:' .. owner, place)
-  count_share(key, by, owner, 1)
+  count_share(key, by, owner, '1')
   redis.call('HSET', head_key, 'newest:' .. trail, place, 'displaced:' .. trail, text(displaced), 'now', text(now))
+  head.now = now
 end
 
 -- One change by the calling service. `entry` is { id, tenant, subject, session,

@@ -36,9 +36,30 @@ local function index_key(subject)
   return prefix .. 'u:' .. subject
 end
 
--- Writes a whole number as text. `tostring` and `..` write 1.76e+15 for a generation.
+-- The numbers that were written as text: a script writes the same few again and again.
+local texts
+
+-- Writes a whole number as text. `tostring` and `..` write 1.76e+15 for a generation. '%d' is
+-- quicker than '%.0f', but has 32 bits on some machines: a large number is written in two halves.
 local function text(number)
-  return string.format('%.0f', number)
+  texts = texts or {}
+  local written = texts[number]
+  if written then
+    return written
+  elseif number % 1 ~= 0 or number < 0 or number > 2 ^ 52 then
+    return string.format('%.0f', number)
+  end
+  local low = number % 1e9
+  written = low == number and string.format('%d', low) or string.format('%d%09d', (number - low) / 1e9, low)
+  texts[number] = written
+  return written
+end
+
+-- Reads the digits of a field of INFO; `label` ends with the colon. A pattern that has to search
+-- for the label takes longer than INFO itself.
+local function info_field(info, label)
+  local _, colon = string.find(info, label, 1, true)
+  return colon and string.match(info, '^%x+', colon + 1)
 end
 
 -- Refuses the script while its slot of the cluster is being moved away. Redis would stop it at

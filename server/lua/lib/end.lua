@@ -13,8 +13,8 @@ local function counted_member(s)
 end
 
 local function count(tenant)
-  redis.call('HINCRBY', prefix .. 'c', tenant, 1)
-  local live = redis.call('HINCRBY', head_key, 'live', 1)
+  redis.call('HINCRBY', prefix .. 'c', tenant, '1')
+  local live = redis.call('HINCRBY', head_key, 'live', '1')
   if live > tonumber(redis.call('HGET', head_key, 'peak') or 0) then
     redis.call('HSET', head_key, 'peak', text(live))
   end

@@ -44,7 +44,7 @@ end
 --   the replica returns only once it has heard nothing of the other for a while.
 local function compare_history(seen)
   local info = redis.call('INFO', 'replication')
-  local own, former = string.match(info, 'master_replid:(%x+)'), string.match(info, 'master_replid2:(%x+)')
+  local own, former = info_field(info, 'master_replid:'), info_field(info, 'master_replid2:')
   local found = compare_place(seen, own, former)
   if not head.gen or head.rid ~= own then
     return true, found

@@ -43,7 +43,7 @@ local function record_fork(next_gen)
 end
 
 local function replication_id()
-  return string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
+  return info_field(redis.call('INFO', 'replication'), 'master_replid:')
 end
 
 -- Opens a generation, under this replication id; `above` is the latest that anybody may have seen.

@@ -30,6 +30,6 @@ end
 local function remember(kind, result)
   if command.request then
     local value = table.concat({ kind, command.arguments, text(now + REQUEST_TTL_MS), unpack(result) }, '\n')
-    redis.call('SET', prefix .. 'r:' .. command.request, value, 'PX', REQUEST_TTL_MS)
+    redis.call('SET', prefix .. 'r:' .. command.request, value, 'PX', text(REQUEST_TTL_MS))
   end
 end

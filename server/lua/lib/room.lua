@@ -9,9 +9,9 @@ local ROOM_FOR_SESSIONS = 0.85
 -- 20 µs, so it is for what adds to the data, never for a validation.
 local function has_room(share)
   local info = redis.call('INFO', 'memory')
-  local max = tonumber(string.match(info, 'maxmemory:(%d+)'))
-  local used = tonumber(string.match(info, 'used_memory:(%d+)'))
-    - tonumber(string.match(info, 'mem_not_counted_for_evict:(%d+)') or 0)
+  local max = tonumber(info_field(info, 'maxmemory:'))
+  local used = tonumber(info_field(info, 'used_memory:'))
+    - tonumber(info_field(info, 'mem_not_counted_for_evict:') or 0)
   return max == 0 or used <= max * share
 end
 

@@ -20,7 +20,7 @@ local tallies = {}
 
 -- Adds a tally to the counts under a key; `live` is the number of sessions after it.
 local function write_tally(key, t, live)
-  local hour, before = math.floor(now % DAY_MS / HOUR_MS), tonumber(live or 0) - t.change
+  local hour, before = text(math.floor(now % DAY_MS / HOUR_MS)), tonumber(live or 0) - t.change
   local peak = tonumber(redis.call('HGET', key, 'peak:' .. hour) or nil)
   if not peak then
     redis.call('HSET', key, 'peak:' .. hour, text(before + t.rise), 'from:' .. hour, text(before))

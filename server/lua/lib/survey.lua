@@ -39,6 +39,9 @@ local function survey(subject, max, seen, device)
   end
   local index = index_key(subject)
   found.counted = count_walkable(index)
+  if found.counted == 0 then
+    return found
+  end
   found.has_room = found.counted < max
   local ids = oldest_walkable(index, found.has_room and not device and LOOK_MAX or max + STEP_MAX)
   found.is_whole = found.has_room or found.counted == #ids

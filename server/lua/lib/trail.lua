@@ -23,7 +23,7 @@ end
 
 -- A caller and an owner as keys name them: by digests, for nobody's text is in a key.
 local function share_of(caller, tenant)
-  local owner = redis.sha1hex(#caller .. ':' .. caller .. tenant)
+  local owner = redis.sha1hex(text(#caller) .. ':' .. caller .. tenant)
   return string.sub(redis.sha1hex(caller), 1, 16), string.sub(owner, 1, 16)
 end
 

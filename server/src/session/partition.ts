@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 
 /*
  * Assigns sessions to partitions, and makes the digests that stand for names in keys.
@@ -13,14 +13,19 @@ export const PARTITION_COUNT = 16;
  * whatever the parts contain (INC-05: an ambiguous cache key).
  */
 export function hashParts(...parts: readonly (string | Buffer)[]): Buffer {
-  const hash = createHash("sha256");
-  const length = Buffer.allocUnsafe(4);
+  // One call on one buffer: a Hash object costs more than the hashing.
+  const size = parts.reduce((sum, part) => sum + 4 + Buffer.byteLength(part), 0);
+  const bytes = Buffer.allocUnsafe(size);
+  let at = 0;
   for (const part of parts) {
-    const bytes = typeof part === "string" ? Buffer.from(part, "utf8") : part;
-    length.writeUInt32BE(bytes.length);
-    hash.update(length).update(bytes);
+    const length = typeof part === "string" ? bytes.write(part, at + 4) : part.copy(bytes, at + 4);
+    at = bytes.writeUInt32BE(length, at) + length;
   }
-  return hash.digest();
+  // By way of text, so that the digest lies in Node's pool and needs no allocation of its own.
+  const digest = hash("sha256", bytes, "binary");
+  // The pool is shared, and a part may be a secret.
+  bytes.fill(0);
+  return Buffer.from(digest, "binary");
 }
 
 /** The digest that stands for `parts` in a key: 16 bytes as base64url. */

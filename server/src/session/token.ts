@@ -31,6 +31,8 @@ const CHECKSUM_CHARS = 6;
 const BODY = /^[0-9a-f]{2}[0-9A-Za-z]{71}$/;
 const SESSION_ID = /^[0-9a-f]{2}[0-9A-Za-z]{22}$/;
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+// Dividing a bigint is slow, so each division yields five digits.
+const FIVE_DIGITS = 62n ** 5n;
 
 /** The parts of a well-formed token. Only its digest tells if it is one of ours. */
 export interface ParsedToken {
@@ -119,10 +121,10 @@ export function deriveRecoverySecret(source: SecretSource): string {
 /** 32 bytes as a big-endian number in base62, padded to 43 characters. */
 export function encodeSecret(bytes: Buffer): string {
   let text = "";
-  for (let rest = BigInt(`0x${bytes.toString("hex")}`); rest > 0n; rest /= 62n) {
-    text = ALPHABET.charAt(Number(rest % 62n)) + text;
+  for (let rest = BigInt(`0x${bytes.toString("hex")}`); rest > 0n; rest /= FIVE_DIGITS) {
+    text = base62(Number(rest % FIVE_DIGITS), 5) + text;
   }
-  return text.padStart(SECRET_CHARS, "0");
+  return text.padStart(SECRET_CHARS, "0").slice(-SECRET_CHARS);
 }
 
 function parsePartition(sessionId: string): number | undefined {
@@ -136,10 +138,14 @@ function format(prefix: string, sessionId: string, secret: string): string {
 }
 
 function checksum(body: string): string {
+  return base62(crc32(body), CHECKSUM_CHARS);
+}
+
+function base62(value: number, width: number): string {
   // Plain numbers: this runs for every token that is looked at, and 32 bits fit.
   let text = "";
-  for (let rest = crc32(body); rest > 0; rest = Math.floor(rest / 62)) {
+  for (let rest = value; rest > 0; rest = Math.floor(rest / 62)) {
     text = ALPHABET.charAt(rest % 62) + text;
   }
-  return text.padStart(CHECKSUM_CHARS, "0");
+  return text.padStart(width, "0");
 }

@@ -68,11 +68,10 @@ export async function createSession(
   const command = buildCommand(named, policy, environment);
   const result = refuseUnlessCreated(
     await environment.store.create(
-      {
-        ...command.command,
+      Object.assign(command.command, {
         tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
         audit: { ...context.origin, origin: request.origin },
-      },
+      }),
       () => context.isAwaited(),
     ),
   );
@@ -85,8 +84,9 @@ export async function createSession(
   }
   countCreation(environment, result);
   if (!result.repeated) {
-    const fields = { sessionId: result.sessionId, tenantId, origin: request.origin };
-    environment.log.debug({ ...fields, caller: context.caller.name }, "a session was created");
+    const { sessionId } = result;
+    const fields = { sessionId, tenantId, origin: request.origin, caller: context.caller.name };
+    environment.log.debug(fields, "a session was created");
   }
   return {
     session: sessionOf(result.record),
@@ -156,7 +156,8 @@ export function buildCommand(
   const issue = issueTokens(sessionId, nonce, { retrySecret: request.retrySecret, policy });
   const facts = factsOf(sessionId, request, policy);
   return {
-    ...issue,
+    token: issue.token,
+    recoveryToken: issue.recoveryToken,
     command: {
       sessionId,
       tenantId: request.tenantId,

@@ -53,7 +53,9 @@ export type Facts = Omit<Session, ScriptField>;
 /** Encodes facts: the same facts are always the same bytes. */
 export function encodeFacts(facts: Facts): Buffer {
   const attributes = sortedAttributes(facts.attributes);
-  return Buffer.from(Session.encode({ ...NOTHING_SET, ...facts, attributes }).finish());
+  // Spreading the two would take longer than encoding them.
+  const session = Object.assign({}, NOTHING_SET, facts, { attributes });
+  return Buffer.from(Session.encode(session).finish());
 }
 
 /** Decodes the session that a record describes, with the fields that scripts set. */

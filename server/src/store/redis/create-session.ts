@@ -21,12 +21,14 @@ export async function createSession(
   command: CreateCommand,
   isAwaited?: () => boolean,
 ): Promise<CreateResult> {
-  const encoded = { ...encodeCreate(command), ...link.auditArgument(command.audit) };
+  const encoded = Object.assign(encodeCreate(command), link.auditArgument(command.audit), {
+    audit_max: link.auditLength,
+  });
   return await createInSteps<unknown>(async (progress) => {
     const reply = await mutateSession(link, command.sessionId, {
       script: "create_session",
       attempt: "create a session",
-      command: { ...encoded, audit_max: link.auditLength, progress },
+      command: progress === undefined ? encoded : { ...encoded, progress },
       facts: command.facts,
     });
     return decodeStep(reply, command);
@@ -86,8 +88,7 @@ function toCreated(reply: ReplyList): CreateResult {
 
 function encodeCreate(command: CreateCommand): object {
   const { tenantId, subject, clientId, policy, device, tenantSessionsMax, recovers } = command;
-  return {
-    ...encodeRequest(command.request),
+  const encoded = {
     claim: command.claim,
     imported: command.imported && {
       ticket: command.imported.ticket,
@@ -112,14 +113,6 @@ function encodeCreate(command: CreateCommand): object {
     tenant_id: tenantId,
     subject_id: subject,
     share: tenantSessionsMax === undefined ? undefined : partitionShare(tenantSessionsMax),
-    ...encodeChecked(command.checked),
-    ...encodePolicy(policy),
-    ...encodeBinding(policy, device),
-  };
-}
-
-function encodePolicy(policy: SessionPolicy): object {
-  return {
     idle: policy.idleTimeoutMs,
     absolute: policy.absoluteTimeoutMs,
     touch: policy.touchIntervalMs,
@@ -131,6 +124,13 @@ function encodePolicy(policy: SessionPolicy): object {
     device_max: policy.maxSessionsPerDevice,
     device_action: policy.deviceLimitAction,
   };
+  // Not spread into the literal: V8 would add each member after a spread by a slow path.
+  return Object.assign(
+    encoded,
+    encodeRequest(command.request),
+    encodeChecked(command.checked),
+    encodeBinding(policy, device),
+  );
 }
 
 const MODE_LETTERS: Readonly<Record<BindingMode, string>> = { off: "o", warn: "w", enforce: "e" };

@@ -30,7 +30,6 @@ import { createKeySpace } from "./link/keys.js";
 import { disconnect, Lines } from "./link/lines.js";
 import { LinkState } from "./link/link-state.js";
 import { PartitionKnowledge } from "./link/partition-knowledge.js";
-import type { RedisLink } from "./link/redis-link.js";
 import { Rights } from "./link/rights.js";
 import type { ScriptClient } from "./link/scripts.js";
 import { listSessions } from "./list-sessions.js";
@@ -155,7 +154,11 @@ class RedisStore implements Store {
     const { client } = this.#lines;
     this.#rights = new Rights({ client, keys, clock, log });
     this.#fitness = new Fitness({ client, clock, log });
-    this.audit = createAudit(this.#lines.calls);
+    this.audit = {
+      appendDenied: (partition, calls) => appendDenied(this.#lines.calls, partition, calls),
+      read: (query) => readAudit(this.#lines.calls, query),
+      export: (step) => exportAudit(this.#lines.calls, step),
+    };
     this.#report = new HistoryReport(clock, log);
     this.#log = new RedisLog({
       lines: this.#lines,
@@ -335,14 +338,6 @@ class RedisStore implements Store {
       await reapRound(this.sessions, partition).catch(ignore);
     }
   }
-}
-
-function createAudit(link: RedisLink): AuditTrail {
-  return {
-    appendDenied: (partition, calls) => appendDenied(link, partition, calls),
-    read: (query) => readAudit(link, query),
-    export: (step) => exportAudit(link, step),
-  };
 }
 
 function ignore(): void {

@@ -1,5 +1,5 @@
 import { PARTITION_COUNT } from "../../session/partition.js";
-import { compareRevisions, type Revision } from "../../session/revision.js";
+import { compareRevisions } from "../../session/revision.js";
 import type { FrameAnswer, FrameRequest } from "../tail/event-frame.js";
 import type { TenantFilter } from "../tail/tenant-filter.js";
 import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "../tail/watch-options.js";

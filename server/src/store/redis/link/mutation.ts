@@ -45,7 +45,7 @@ export async function mutateSession(
 ): Promise<ReplyList> {
   const partition = partitionOf(sessionId);
   const keys = [link.keys.session(partition, sessionId)];
-  return await mutate(link, { ...mutation, partition, keys });
+  return await mutate(link, { partition, keys, ...mutation });
 }
 
 /** Encodes a request as the scripts take it. */

@@ -13,6 +13,11 @@ const BASE = "-- @include lib/base.lua";
 
 const INCLUDE = /^-- @include (lib\/[a-z_]+\.lua)$/gm;
 
+/** A function at the left margin, all of whose body is indented. */
+const FUNCTION = /^(local function \w+\([\w, .]*\)\n(?: .*\n|\n)*end\n)/m;
+
+const COMMENT_LINE = /^ *--.*$/gm;
+
 /** The names of the scripts. Each is a file of `server/lua/`, whose header is its contract. */
 export const SCRIPT_NAMES = [
   "append_denied",
@@ -78,7 +83,24 @@ function readScript(name: ScriptName): string {
   const source = readFileSync(new URL(`${name}.lua`, LUA_DIR), "utf8");
   if (!source.includes(BASE)) return source;
   const wrapped = source.replace(BASE, `${BASE}\nlocal function script()`);
-  return spliceLibraries(`${wrapped}end\nreturn told(script())\n`);
+  return dropUnusedFunctions(spliceLibraries(`${wrapped}end\nreturn told(script())\n`));
+}
+
+/**
+ * Leaves out the functions that a script never names: Redis makes each anew at every run. Only what
+ * follows a local function can name it, so one pass from the end finds them all.
+ */
+function dropUnusedFunctions(source: string): string {
+  const named = new Set<string>();
+  const kept: string[] = [];
+  for (const [index, piece] of [...source.split(FUNCTION).entries()].reverse()) {
+    const words = piece.replaceAll(COMMENT_LINE, "").match(/\w+/g) ?? [];
+    // Every second piece is a function, and its third word is its name.
+    if (index % 2 === 1 && !named.has(words[2] ?? "")) continue;
+    for (const word of words) named.add(word);
+    kept.unshift(piece);
+  }
+  return kept.join("");
 }
 
 /** Splices each library that a source names into it. Libraries do not nest. */
