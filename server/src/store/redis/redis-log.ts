@@ -25,8 +25,8 @@ const WITNESS_WAITS_MS = [10, 20, 40, 80, 120, 130];
 /** The longest wait of the line of revocations for that of calls before it opens a partition, in ms. */
 const CALLS_FIRST_MS = 200;
 
-/** The calls under way with which a revocation still brings its own pull: those of the one before. */
-const QUIET_CALLS_MAX = 2;
+/** The revocations under way above which none brings a pull of its own: that is a storm. */
+const NUDGING_MAX = 4;
 
 /** The parts of the log. */
 interface LogOptions {
@@ -69,6 +69,7 @@ export class RedisLog implements RevocationLog {
   readonly #listeners = new NudgeListeners();
   #deploymentId = randomBase62(22);
   #isNamed = false;
+  #revoking = 0;
 
   constructor({ lines, leaseMaxMs, clock, report, pubSub }: LogOptions) {
     this.#lines = lines;
@@ -134,16 +135,20 @@ export class RedisLog implements RevocationLog {
 
   /**
    * Runs a revocation and nudges for it before its answer. The pull then follows it on the same
-   * connection, and streams have the event when the caller has its OK. Not on a busy line: Redis's
-   * own nudge causes a pull as well, and two for each revocation would slow a storm down.
+   * connection, and streams have the event when the caller has its OK. Not in a storm: Redis's
+   * own nudge causes a pull as well, and two for each revocation would slow it down.
    *
    * The events in the revocation's reply are not used: only a pull compares histories.
    */
   async withNudge<Result>(partition: number, revoke: () => Promise<Result>): Promise<Result> {
-    const isQuiet = this.#lines.revocations.outstanding.weight <= QUIET_CALLS_MAX;
-    const result = revoke();
-    if (isQuiet && this.#pubSub) this.nudge(partition);
-    return await result;
+    this.#revoking += 1;
+    try {
+      const result = revoke();
+      if (this.#pubSub && this.#revoking <= NUDGING_MAX) this.nudge(partition);
+      return await result;
+    } finally {
+      this.#revoking -= 1;
+    }
   }
 
   /** Resolves once the line of calls has a connection again, and was pulled there or refused. */

@@ -111,11 +111,9 @@ function reset(cursors: readonly PartitionCursor[]): StreamMessage | undefined {
 function progress(cursors: readonly PartitionCursor[]): StreamMessage {
   return {
     kind: "progress",
-    ranges: cursors.flatMap((cursor) =>
-      cursor.kind === "following" || cursor.kind === "reading"
-        ? [{ fromExclusive: cursor.announced, through: cursor.scanned }]
-        : [],
-    ),
+    ranges: cursors
+      .filter((cursor) => cursor.kind === "following" || cursor.kind === "reading")
+      .map((cursor) => ({ fromExclusive: cursor.announced, through: cursor.scanned })),
   };
 }
 

@@ -1,4 +1,5 @@
 import type { Revision } from "../../session/revision.js";
+import { sharingCodec } from "./sharing-codec.js";
 import { StreamPacer } from "./stream-pacer.js";
 import { TooManyWatchersError, WatchDrainingError } from "./watch-error.js";
 import type { WatchSink } from "./watch-sink.js";
@@ -51,8 +52,9 @@ export class WatcherRegistry {
   #onEmpty: (() => void)[] = [];
 
   constructor(environment: WatcherEnvironment) {
-    const pacer = new StreamPacer(environment.options.streamsPerTurnMin, () => this.size);
-    this.#environment = { ...environment, pacer };
+    const { clock, codec, options } = environment;
+    const pacer = new StreamPacer(clock, options.streamsPerTurnMin, () => this.size);
+    this.#environment = { ...environment, codec: sharingCodec(codec), pacer };
   }
 
   /** The number of watchers now. */

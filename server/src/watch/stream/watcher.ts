@@ -159,14 +159,17 @@ export class Watcher {
 
   /** The write loop. */
   async #follow(): Promise<CloseCause> {
+    let keepsTurn = false;
     for (;;) {
-      const turn = this.#pacer.admit();
+      const turn = keepsTurn ? undefined : this.#pacer.admit();
       if (turn !== undefined) await turn;
       const { phase } = this.#state;
       if (phase.kind === "closed") {
         return phase.cause;
       }
       const step = this.#nextStep();
+      // After a long wait in the queue Progress would be due again, and news would never go out.
+      keepsTurn = step.kind === "say" && step.message.kind === "progress";
       if (step.kind === "say") {
         await this.#write(step.message);
       } else {

@@ -24,8 +24,8 @@ export interface WatchOptions {
    */
   readonly syncPullSpacingMs: number;
   /**
-   * The streams that may write in one turn of the event loop, or a sixteenth of all where that is
-   * more. Raising it makes calls wait longer while news goes out.
+   * The streams that may write in one turn of the event loop, at least.
+   * Raising it makes calls wait longer while news goes out.
    *
    * @default 32
    */

@@ -151,10 +151,13 @@ describe("nextMessage", () => {
     ).toEqual({ fromExclusive: at(4, 10), through: at(4, 20) });
   });
 
-  it("takes partitions in turns, as many as fit in a message", () => {
+  it.each([
+    [256, 1],
+    [1, 32 * 1024],
+  ])("takes partitions in turns, as many as fit beside %i events of %i bytes", (events, bytes) => {
     const tails = new Tails();
     const state = openStream(tails);
-    tails.news(0, frame(at(0, 12), "a", 256), frame(at(0, 14), "b"));
+    tails.news(0, frame(at(0, 12), "a".repeat(bytes), events), frame(at(0, 14), "b"));
     tails.news(9, frame(at(9, 20), "c"), frame(at(9, 20), "c"));
 
     const told = [1, 2].map((nowMs) => {

@@ -1,0 +1,25 @@
+// Redis only: a replica does not wait for Pub/Sub to hear of its own revocations.
+
+import { describe, expect, inject, it, onTestFinished } from "vitest";
+
+import { PARTITION, World } from "../contract/world.js";
+import { createRedisHarness } from "../support/redis-harness.js";
+
+describe("a revocation", () => {
+  it("is followed by a pull that finds it, unless many are under way, P-97", async () => {
+    const world = await World.open(() => createRedisHarness(inject("redisUrl"), { pubSub: true }));
+    onTestFinished(() => world.close());
+    const { log } = world.store;
+
+    for (const session of [await world.create(), await world.create()]) {
+      const { head } = await log.pull(PARTITION, undefined, 1);
+      const pulls: ReturnType<typeof log.pull>[] = [];
+      const leave = log.onNudge((partition) => pulls.push(log.pull(partition, head, 10)));
+      const revocations = Array.from({ length: 10 }, () => world.revoke(session));
+      leave();
+      await Promise.all(revocations);
+
+      expect((await Promise.all(pulls)).map(({ events }) => events.length)).toEqual([1, 1, 1, 1]);
+    }
+  });
+});

@@ -1,0 +1,65 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
+
+import { describe, expect, it } from "vitest";
+
+import { MAX_STALENESS_MS, ScriptedSink, WatchBench } from "../watch-bench.js";
+
+const STREAMS = 64;
+
+/** Streams at rest, of which a sixteenth go on in a turn. */
+async function openCrowd(): Promise<{ bench: WatchBench; sinks: readonly ScriptedSink[] }> {
+  const bench = await new WatchBench({ streamsPerTurnMin: 1 }).start();
+  const sinks = Array.from({ length: STREAMS }, () => new ScriptedSink());
+  for (const sink of sinks) bench.serve(sink);
+  await bench.pass(25);
+  await passTurns(2 * STREAMS);
+  return { bench, sinks };
+}
+
+async function passTurns(turns: number): Promise<void> {
+  for (let turn = 0; turn < turns; turn += 1) await nextTurn();
+}
+
+function countTold(sinks: readonly ScriptedSink[]): number {
+  return sinks.filter((sink) => sink.events().length > 0).length;
+}
+
+describe("many streams, P-114", () => {
+  it("leave the event loop to others, and all have the news within sixteen turns", async () => {
+    const { bench, sinks } = await openCrowd();
+
+    bench.log.append(1);
+    await passTurns(1);
+    expect(countTold(sinks)).toBe(4);
+    await passTurns(15);
+
+    expect(countTold(sinks)).toBe(STREAMS);
+  });
+
+  it("get a storm whole, in a message for each round", async () => {
+    const { bench, sinks } = await openCrowd();
+
+    for (let event = 0; event < 48; event += 1) {
+      bench.log.append(event % 16);
+      await passTurns(1);
+    }
+    await passTurns(16);
+
+    for (const sink of sinks) {
+      expect(new Set(sink.eventIds()).size).toBe(48);
+      expect(sink.events()).toHaveLength(48);
+      expect(sink.kinds().filter((kind) => kind === "batch").length).toBeLessThanOrEqual(4);
+    }
+  });
+
+  it("all get their news after a turn so long that Progress is due", async () => {
+    const { bench, sinks } = await openCrowd();
+    bench.log.append(1);
+    await passTurns(1);
+
+    bench.clock.advance(MAX_STALENESS_MS / 4);
+    await passTurns(1);
+
+    expect(countTold(sinks)).toBe(STREAMS);
+  });
+});
