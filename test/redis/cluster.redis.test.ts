@@ -143,13 +143,17 @@ describe("a cluster of three", () => {
 
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       await eventually(async () => {
-        await store.sessions.revokeScope({
+        if (nudged.has(partition)) return true;
+        const revoked = store.sessions.revokeScope({
           partition,
           scope: { kind: "all" },
           cause: cause(),
           request: undefined,
           eventId: `all-${partition}`,
         });
+        // The store's own nudge, at the sending, shows nothing of Pub/Sub.
+        nudged.delete(partition);
+        await revoked;
         return nudged.has(partition);
       });
     }

@@ -26,7 +26,7 @@ import {
  * 3. Reset goes before anything that speaks of its partition, and so before all the rest.
  * 4. Progress goes before news, or a partition that never rests would keep the others waiting.
  * 5. News comes from one partition after another, so that a busy one does not hold up the rest.
- *    A message takes that of as many partitions as fit (P-115).
+ *    A message takes that of as many partitions as fit (P-97).
  *
  * Ranges of one partition join without a hole (I6), revisions only grow (I5), and nothing that the
  * client was told is said again (I7): every range starts at the `announced` of its cursor.

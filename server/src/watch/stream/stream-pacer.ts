@@ -1,7 +1,7 @@
 import type { Clock } from "../../base/clock.js";
 
 /*
- * Shares the event loop between the streams of a replica and everything else (P-114).
+ * Shares the event loop between the streams of a replica and everything else (P-97).
  *
  * News wakes every stream. If a thousand wrote in one turn of the loop, no byte would leave before
  * the last had written, and Syncs and validations would wait as long. So some go on in each turn,

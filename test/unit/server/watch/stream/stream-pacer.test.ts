@@ -24,7 +24,7 @@ function countTold(sinks: readonly ScriptedSink[]): number {
   return sinks.filter((sink) => sink.events().length > 0).length;
 }
 
-describe("many streams, P-114", () => {
+describe("many streams, P-97", () => {
   it("leave the event loop to others, and all have the news within sixteen turns", async () => {
     const { bench, sinks } = await openCrowd();
 
