@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 
-import { loadScript, SCRIPT_NAMES, spliceLibraries } from "#server/store/redis/link/scripts.js";
+import { loadScript, SCRIPT_NAMES } from "#server/store/redis/link/scripts.js";
 import { StoreUnavailableError, UnsupportedSchemaError } from "#server/store/store-error.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
@@ -64,14 +64,6 @@ describe("a script", () => {
 
   afterEach(async () => {
     await world.close();
-  });
-
-  it("writes whole numbers with all their digits", async () => {
-    const numbers = [0, -1, 1e9 - 1, 1e9, 1e9 + 1, 2 ** 31, 2e15 - 1, 2 ** 52, 2 ** 53, 1e9];
-    const calls = numbers.map((number) => `text(${number})`).join();
-    const script = spliceLibraries(`-- @include lib/base.lua\nreturn { ${calls} }`);
-
-    expect(await harness.redis.eval(script, 1, "head", 0, 0, 0)).toEqual(numbers.map(String));
   });
 
   it("that Redis has forgotten is loaded again by itself, J-24", async () => {

@@ -128,19 +128,18 @@ function newsOf(state: StreamState, tails: readonly TailView[], nowMs: number): 
     const partition = (state.turn + turn) % PARTITION_COUNT;
     const cursor = state.cursors[partition];
     const tail = tails[partition];
-    if (cursor !== undefined && tail !== undefined && !isAtRest(cursor, tail)) {
-      const look = lookAt(cursor, tail, { filter: state.filter, nowMs });
-      if (look.cursor !== cursor) {
-        changes.push({ partition, cursor: look.cursor });
-      }
-      if (look.batch !== undefined) {
-        events += look.batch.events;
-        bytes += look.batch.bytes.length;
-        if (parts.length > 0 && (events > FRAME_EVENTS_MAX || bytes > FRAME_BYTES_MAX)) break;
-        parts.push(look.batch);
-      }
-      readAtMs = Math.min(readAtMs, look.readAtMs ?? Infinity);
+    if (cursor === undefined || tail === undefined || isAtRest(cursor, tail)) continue;
+    const look = lookAt(cursor, tail, { filter: state.filter, nowMs });
+    if (look.cursor !== cursor) {
+      changes.push({ partition, cursor: look.cursor });
     }
+    if (look.batch !== undefined) {
+      events += look.batch.events;
+      bytes += look.batch.bytes.length;
+      if (parts.length > 0 && (events > FRAME_EVENTS_MAX || bytes > FRAME_BYTES_MAX)) break;
+      parts.push(look.batch);
+    }
+    readAtMs = Math.min(readAtMs, look.readAtMs ?? Infinity);
   }
   return parts.length > 0
     ? { kind: "say", message: { kind: "batch", parts }, changes }
