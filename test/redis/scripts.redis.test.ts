@@ -37,6 +37,11 @@ describe("the scripts", () => {
     expect(loadScript(name)).not.toContain("@include");
   });
 
+  it("have the functions of a library that they name, and not the others", () => {
+    expect(loadScript("list_sessions")).toContain("local function rank_after(");
+    expect(loadScript("create_session")).not.toContain("local function rank_after(");
+  });
+
   it("use every library of the folder", () => {
     const sources = SCRIPT_NAMES.map((name) =>
       readFileSync(`${LUA_DIR}${name}.lua`, "utf8"),

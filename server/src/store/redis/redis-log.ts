@@ -25,6 +25,9 @@ const WITNESS_WAITS_MS = [10, 20, 40, 80, 120, 130];
 /** The longest wait of the line of revocations for that of calls before it opens a partition, in ms. */
 const CALLS_FIRST_MS = 200;
 
+/** The revocations under way above which none brings a pull of its own: that is a storm. */
+const NUDGING_MAX = 4;
+
 /** The parts of the log. */
 interface LogOptions {
   readonly lines: Lines;
@@ -33,6 +36,8 @@ interface LogOptions {
   readonly clock: Clock;
   /** Told what pulls find out about the history. */
   readonly report: HistoryReport;
+  /** False where there are no nudges, and timers find the news. */
+  readonly pubSub: boolean;
 }
 
 /**
@@ -56,6 +61,7 @@ export class RedisLog implements RevocationLog {
   readonly #leaseMaxMs: number;
   readonly #clock: Clock;
   readonly #report: HistoryReport;
+  readonly #pubSub: boolean;
   /** The instants at which calls were last seen to be served, by partition. */
   readonly #servedAtMs: number[];
   /** The partitions whose latest events were read when they were opened first. */
@@ -63,12 +69,14 @@ export class RedisLog implements RevocationLog {
   readonly #listeners = new NudgeListeners();
   #deploymentId = randomBase62(22);
   #isNamed = false;
+  #revoking = 0;
 
-  constructor({ lines, leaseMaxMs, clock, report }: LogOptions) {
+  constructor({ lines, leaseMaxMs, clock, report, pubSub }: LogOptions) {
     this.#lines = lines;
     this.#leaseMaxMs = leaseMaxMs;
     this.#clock = clock;
     this.#report = report;
+    this.#pubSub = pubSub;
     this.#servedAtMs = Array<number>(PARTITION_COUNT).fill(clock.monotonicMs());
     lines.calls.openWith(async (partition) => {
       await this.#pull(lines.calls, { partition, from: undefined, limit: 1 });
@@ -123,6 +131,24 @@ export class RedisLog implements RevocationLog {
   /** Tells the listeners that a partition probably has news. */
   nudge(partition: number): void {
     this.#listeners.tell(partition);
+  }
+
+  /**
+   * Runs a revocation and nudges for it before its answer. The pull then follows it on the same
+   * connection, and streams have the event when the caller has its OK. Not in a storm: Redis's
+   * own nudge causes a pull as well, and two for each revocation would slow it down.
+   *
+   * The events in the revocation's reply are not used: only a pull compares histories.
+   */
+  async withNudge<Result>(partition: number, revoke: () => Promise<Result>): Promise<Result> {
+    this.#revoking += 1;
+    try {
+      const result = revoke();
+      if (this.#pubSub && this.#revoking <= NUDGING_MAX) this.nudge(partition);
+      return await result;
+    } finally {
+      this.#revoking -= 1;
+    }
   }
 
   /** Resolves once the line of calls has a connection again, and was pulled there or refused. */

@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 
 import { type Clock, systemClock, type Timer } from "../../base/clock.js";
 import { type Log, silentLog } from "../../base/log.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
+import { PARTITION_COUNT, partitionOf } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
@@ -30,7 +30,6 @@ import { createKeySpace } from "./link/keys.js";
 import { disconnect, Lines } from "./link/lines.js";
 import { LinkState } from "./link/link-state.js";
 import { PartitionKnowledge } from "./link/partition-knowledge.js";
-import type { RedisLink } from "./link/redis-link.js";
 import { Rights } from "./link/rights.js";
 import type { ScriptClient } from "./link/scripts.js";
 import { listSessions } from "./list-sessions.js";
@@ -155,13 +154,18 @@ class RedisStore implements Store {
     const { client } = this.#lines;
     this.#rights = new Rights({ client, keys, clock, log });
     this.#fitness = new Fitness({ client, clock, log });
-    this.audit = createAudit(this.#lines.calls);
+    this.audit = {
+      appendDenied: (partition, calls) => appendDenied(this.#lines.calls, partition, calls),
+      read: (query) => readAudit(this.#lines.calls, query),
+      export: (step) => exportAudit(this.#lines.calls, step),
+    };
     this.#report = new HistoryReport(clock, log);
     this.#log = new RedisLog({
       lines: this.#lines,
       leaseMaxMs: options.maxStalenessMs,
       clock,
       report: this.#report,
+      pubSub,
     });
     this.log = this.#log;
     this.#subscriber = pubSub
@@ -259,6 +263,7 @@ class RedisStore implements Store {
 
   #createSessions(): SessionStore {
     const { calls: link, revocations } = this.#lines;
+    const log = this.#log;
     const { auditRetentionMs = AUDIT_RETENTION_MS } = this.#options;
     return {
       create: (command, isAwaited) => createSession(link, command, isAwaited),
@@ -273,9 +278,12 @@ class RedisStore implements Store {
       rewrite: (command) => rewriteSession(link, command),
       rotate: (command) => rotateSession(link, command),
       replace: (command) => replaceSession(link, command),
-      revoke: (command) => revokeSession(revocations, command),
+      revoke: (command) =>
+        log.withNudge(partitionOf(command.sessionId), () => revokeSession(revocations, command)),
       revokeScope: async (command) => {
-        const result = await revokeScope(revocations, command);
+        const result = await log.withNudge(command.partition, () =>
+          revokeScope(revocations, command),
+        );
         if (command.scope.kind !== "subject") this.#settler.hurry(command.partition);
         return result;
       },
@@ -329,14 +337,6 @@ class RedisStore implements Store {
       await reapRound(this.sessions, partition).catch(ignore);
     }
   }
-}
-
-function createAudit(link: RedisLink): AuditTrail {
-  return {
-    appendDenied: (partition, calls) => appendDenied(link, partition, calls),
-    read: (query) => readAudit(link, query),
-    export: (step) => exportAudit(link, step),
-  };
 }
 
 function ignore(): void {

@@ -1,4 +1,6 @@
 import type { Revision } from "../../session/revision.js";
+import { sharingCodec } from "./sharing-codec.js";
+import { StreamPacer } from "./stream-pacer.js";
 import { TooManyWatchersError, WatchDrainingError } from "./watch-error.js";
 import type { WatchSink } from "./watch-sink.js";
 import {
@@ -43,14 +45,16 @@ export class WatcherRegistry {
     refused: 0,
     closed: { ended: 0, drained: 0, "too-slow": 0, behind: 0 },
   };
-  readonly #environment: WatcherEnvironment;
+  readonly #environment: WatcherEnvironment & { readonly pacer: StreamPacer };
   readonly #watchers = new Map<Watcher, { readonly number: number; readonly openedAtMs: number }>();
   readonly #streaming = new Map<string, number>();
   #isDraining = false;
   #onEmpty: (() => void)[] = [];
 
   constructor(environment: WatcherEnvironment) {
-    this.#environment = environment;
+    const { clock, codec, options } = environment;
+    const pacer = new StreamPacer(clock, options.streamsPerTurnMin, () => this.size);
+    this.#environment = { ...environment, codec: sharingCodec(codec), pacer };
   }
 
   /** The number of watchers now. */
