@@ -195,7 +195,9 @@ export class RedisLog implements RevocationLog {
     let search: WitnessSearch | undefined = isFollowed ? undefined : { asked: 0, alone: false };
     for (let wait = 0; ; wait += 1) {
       const pulled = await pullRevocations(link, {
-        ...place,
+        partition: place.partition,
+        from: place.from,
+        limit: place.limit,
         leaseMaxMs: this.#leaseMaxMs,
         deploymentId: isNaming ? this.#deploymentId : undefined,
         search,
