@@ -5,8 +5,10 @@ import { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
 
 describe("a script", () => {
-  it("writes whole numbers with all their digits", async () => {
-    const numbers = [0, -1, 1e9 - 1, 1e9, 1e9 + 1, 2 ** 31, 2e15 - 1, 2 ** 52, 2 ** 53, 1e9];
+  it.each([
+    ["small", [0, -1, 1e9 - 1]],
+    ["large", [1e9, 1e9 + 1, 2 ** 31, 2e15 - 1, 2 ** 52, 2 ** 53, 1e9]],
+  ])("writes %s numbers with all their digits", async (_size, numbers) => {
     const calls = numbers.map((number) => `text(${number})`).join();
     const script = spliceLibraries(`-- @include lib/base.lua\nreturn { ${calls} }`);
     const redis = new Redis(inject("redisUrl"));

@@ -6,7 +6,10 @@ import { PARTITION, World } from "../contract/world.js";
 import { createRedisHarness } from "../support/redis-harness.js";
 
 describe("a revocation", () => {
-  it("is followed by a pull that finds it, unless many are under way, P-97", async () => {
+  it.each([
+    [1, [1]],
+    [10, [1, 1, 1, 1]],
+  ])("brings a pull that finds it, but not in a storm: %i at once, P-97", async (length, found) => {
     const world = await World.open(() => createRedisHarness(inject("redisUrl"), { pubSub: true }));
     onTestFinished(() => world.close());
     const { log } = world.store;
@@ -15,11 +18,11 @@ describe("a revocation", () => {
       const { head } = await log.pull(PARTITION, undefined, 1);
       const pulls: ReturnType<typeof log.pull>[] = [];
       const leave = log.onNudge((partition) => pulls.push(log.pull(partition, head, 10)));
-      const revocations = Array.from({ length: 10 }, () => world.revoke(session));
+      const revocations = Array.from({ length }, () => world.revoke(session));
       leave();
       await Promise.all(revocations);
 
-      expect((await Promise.all(pulls)).map(({ events }) => events.length)).toEqual([1, 1, 1, 1]);
+      expect((await Promise.all(pulls)).map(({ events }) => events.length)).toEqual(found);
     }
   });
 });
