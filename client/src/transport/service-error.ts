@@ -93,6 +93,7 @@ export function fromItemStatus(
 ): SessionAuthorityError {
   return fromFailure(
     method,
+    // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- the wire has gRPC's codes, and an unknown one reads as `internal`
     { code, details: message },
     detailsOf(() => details),
   );

@@ -18,7 +18,7 @@ async function start(options: Partial<SessionClientOptions> = {}) {
       client.validate(tokenIn(partition, next++)),
     );
     await clock.advanceAsync(0);
-    return answers;
+    return { answers };
   }
   /** Answers the first batch with yes, or fails it. */
   async function settle(error?: Error): Promise<void> {
@@ -87,7 +87,7 @@ describe("concurrent misses (P-111)", () => {
     const aborter = new AbortController();
     const impatient = client.validate(tokenIn(0, 0), { signal: aborter.signal });
     aborter.abort();
-    const answers = await ask(2);
+    const { answers } = await ask(2);
     expect(await impatient).toMatchObject({ reason: "cancelled" });
     expect(transport.sizes).toEqual([2]);
     await settle();
@@ -108,10 +108,10 @@ describe("a question that waited (P-112)", () => {
   it("is as old as its batch", async () => {
     const { clock, ask, settle } = await start();
     await ask(1);
-    const [answer] = await ask(2);
+    const { answers } = await ask(2);
     await clock.advanceAsync(105);
     await settle();
-    expect(await answer).toMatchObject({ kind: "valid", ageMs: 100 });
+    expect(await answers[0]).toMatchObject({ kind: "valid", ageMs: 100 });
   });
 
   it("takes no answer from before what was applied while it waited", async () => {
@@ -133,14 +133,14 @@ describe("a batch that fails (P-113)", () => {
       await ask(1);
       await ask(1);
       await clock.advanceAsync(3);
-      const [answer] = await ask(1);
+      const { answers } = await ask(1);
       await clock.advanceAsync(97);
       await settle(failed(reason));
       expect(transport.validations.map(({ options }) => options.deadlineMs)).toEqual([
         1_000, 900, 903,
       ]);
       transport.lastValidation.reply.resolve(yesTo(transport.lastValidation.call));
-      expect(await answer).toMatchObject({ kind: "valid", ageMs: 0 });
+      expect(await answers[0]).toMatchObject({ kind: "valid", ageMs: 0 });
     },
   );
 
@@ -149,11 +149,11 @@ describe("a batch that fails (P-113)", () => {
     ["its time is nearly over", failed("timeout"), 995],
   ])("is not asked again where %s", async (_, error, afterMs) => {
     const { clock, transport, ask, settle } = await start();
-    const [answer] = await ask(2);
+    const { answers } = await ask(2);
     await clock.advanceAsync(afterMs);
     await settle(error);
     expect(transport.validations).toEqual([]);
-    expect(await answer).toMatchObject({ kind: "unavailable", reason: error.reason });
+    expect(await answers[0]).toMatchObject({ kind: "unavailable", reason: error.reason });
   });
 
   it.each([
@@ -174,7 +174,7 @@ describe("a batch that fails (P-113)", () => {
 
   it("in some items has those asked again that were not refused", async () => {
     const { clock, transport, ask } = await start();
-    const [refused] = await ask(3);
+    const { answers } = await ask(3);
     const away = new SessionAuthorityError({
       reason: "store-unavailable",
       applied: "no",
@@ -187,6 +187,6 @@ describe("a batch that fails (P-113)", () => {
       tokenIn(0, 1),
       tokenIn(0, 2),
     ]);
-    expect(await refused).toMatchObject({ reason: "rate-limited", retryAfterMs: 500 });
+    expect(await answers[0]).toMatchObject({ reason: "rate-limited", retryAfterMs: 500 });
   });
 });
