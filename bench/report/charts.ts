@@ -1,12 +1,10 @@
-import { parse, View } from "vega";
-import { compile, type TopLevelSpec } from "vega-lite";
-
+import { drawSvg } from "../../test/support/draw-svg.js";
 import type { Figure, Findings, Plot } from "../core/scenario.js";
 import { median } from "../core/statistics.js";
 import { formatNumber } from "./format.js";
 
-/** A picture of results. */
-type Chart = TopLevelSpec & { readonly title: string };
+/** A picture of results, as a specification of Vega-Lite. */
+type Chart = Readonly<Record<string, unknown>> & { readonly title: string };
 
 const WIDTH = 440;
 const SIDES = {
@@ -33,8 +31,7 @@ export function chartsOf({ figures, plots = [] }: Findings): Chart[] {
 
 /** Draws a chart as SVG. */
 export async function draw(chart: Chart): Promise<string> {
-  const { spec } = compile({ ...chart, padding: 12 });
-  return await new View(parse(spec), { renderer: "none" }).toSVG();
+  return await drawSvg({ ...chart, padding: 12 });
 }
 
 function rateChart(rates: readonly Figure[]): Chart {

@@ -1,4 +1,5 @@
 import type { Panel } from "../../scripts/dashboard-panels.js";
+import { drawSvg } from "../support/draw-svg.js";
 
 /** A value of a line; null where Prometheus had none, which leaves a gap. */
 export interface Point {
@@ -13,15 +14,6 @@ export interface Episode {
   readonly from: number;
   readonly to: number;
 }
-
-/** Vega and Vega-Lite, as far as they are used. Their own declarations need the types of a browser. */
-type Libraries = [
-  {
-    parse: (spec: object) => object;
-    View: new (runtime: object, options: object) => { toSVG(): Promise<string> };
-  },
-  { compile: (spec: object) => { spec: object } },
-];
 
 const AXES: Readonly<Record<Panel["unit"], object>> = {
   ops: { title: "per second" },
@@ -76,7 +68,5 @@ export async function drawPanels(
       legend: { orient: "bottom", columns: 2, offset: 6, labelLimit: 0, labelFontSize: 9 },
     },
   };
-  const loading = ["vega", "vega-lite"].map((name): Promise<unknown> => import(name));
-  const [{ parse, View }, { compile }] = (await Promise.all(loading)) as Libraries;
-  return await new View(parse(compile(spec).spec), { renderer: "none" }).toSVG();
+  return await drawSvg(spec);
 }

@@ -1,6 +1,8 @@
 // The SDK with a cold cache at a real authority (P-111, P-113).
 
 import { createAuthority } from "#server/authority/create-authority.js";
+import { partitionOf } from "#server/session/partition.js";
+import type { ValidateCommand } from "#server/store/commands/validate-session.js";
 import { createSessionClient, type Validation } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
@@ -18,6 +20,7 @@ async function start(limits: object = {}) {
   const intercept: Intercept = {};
   const authority = await createAuthority({
     createStore: wrappedStore(intercept),
+    metricsListen: { host: "127.0.0.1", port: 0 },
     limits: { eventLoopDelayMaxMs: 0, missesPerCallerMax: 0, ...limits },
   });
   const proxy = await startCutProxy({ targetPort: Number(authority.address.split(":").at(-1)) });
@@ -42,7 +45,7 @@ async function start(limits: object = {}) {
     const answers = await Promise.all(tokens.map((token) => client.tenant("acme").validate(token)));
     return [...new Set(answers.map(wordOf))];
   }
-  return { client, clock, proxy, intercept, ask };
+  return { authority, client, clock, proxy, intercept, ask };
 }
 
 function wordOf(answer: Validation): string {
@@ -51,29 +54,26 @@ function wordOf(answer: Validation): string {
 }
 
 describe("batches of the SDK", () => {
-  it("answer each caller for its own token and tenant, in one call of the store", async () => {
-    const { client, intercept } = await start();
+  it("answer each caller for its own token and tenant, in one call", async () => {
+    const { client, authority } = await start();
     const acme = client.tenant("acme");
     const made = await Promise.all([1, 2, 3].map(() => acme.create({ subject: "ada" })));
     const ids = made.map(({ session }) => session.sessionId);
-    const asked: string[] = [];
-    intercept.before = (method) => {
-      asked.push(method);
-    };
     const answers = await Promise.all([
       ...made.map(({ token }) => client.tenant("other").validate(token)),
       ...made.map(({ token }) => acme.validate(token)),
       ...made.map(({ token }) => client.validateAnyTenant(token)),
     ]);
     expect(answers.map(wordOf)).toEqual([...ids.map(() => "not-found"), ...ids, ...ids]);
-    expect(asked.filter((method) => method === "validateBatch")).toHaveLength(1);
+    const metrics = await (await fetch(`http://${authority.metricsAddress ?? ""}/metrics`)).text();
+    expect(metrics).toMatch(/_count\{[^}]*BatchValidateSessions[^}]*\} 1$/m);
   });
 
   it("leave fifteen partitions unaffected while one is frozen", async () => {
     const { intercept, ask } = await start();
     const thaw = pending<undefined>();
-    intercept.before = async (method, partition) => {
-      if (method === "validateBatch" && partition === 0) await thaw.promise;
+    intercept.before = async (_method, command) => {
+      if (partitionOf((command as ValidateCommand).sessionId) === 0) await thaw.promise;
     };
     const frozen = ask([0], 300);
     expect(await ask(PARTITIONS.slice(1), 20)).toEqual(["not-found"]);
@@ -84,8 +84,10 @@ describe("batches of the SDK", () => {
 
   it("are asked again one by one where the store fails them", async () => {
     const { intercept, ask } = await start();
-    intercept.before = (method) => {
-      if (method === "validateBatch") throw new Error("a corrupt record");
+    let asked = 0;
+    intercept.before = () => {
+      asked += 1;
+      if (asked <= 3) throw new Error("a corrupt record");
     };
     expect(await ask([0], 3)).toEqual(["not-found"]);
   });
