@@ -25,6 +25,11 @@ export function instantOf(clock: Clock): Instant {
 /** An instant that is written over, so that a long-lived record keeps no new object alive. */
 export type MovingInstant = { -readonly [Name in keyof Instant]: Instant[Name] };
 
+/** Copies an instant. A spread would give the copy another shape, which slows `ageMs` for all. */
+export function copyInstant({ monotonicMs, wallMs }: Instant): MovingInstant {
+  return { monotonicMs, wallMs };
+}
+
 /** Writes one instant over another. */
 export function moveInstant(moving: MovingInstant, to: Instant): void {
   moving.monotonicMs = to.monotonicMs;

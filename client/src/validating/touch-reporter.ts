@@ -2,6 +2,7 @@ import type { Clock, Timer } from "../base/clock.js";
 import { toSessionAuthorityError } from "../base/errors.js";
 import {
   ageMs,
+  copyInstant,
   instantOf,
   moveInstant,
   type Instant,
@@ -61,7 +62,7 @@ export class TouchReporter {
       moveInstant(known.at, at);
       return;
     }
-    this.#waiting.set(sessionId, { tenantId, digest, at: { ...at } });
+    this.#waiting.set(sessionId, { tenantId, digest, at: copyInstant(at) });
     this.#dropOldest();
     this.#timer ??= this.#options.clock.setTimer(this.#options.flushMs, () => {
       this.flushSoon();

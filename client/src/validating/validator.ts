@@ -118,8 +118,12 @@ export class Validator {
   }
 
   #answer(asked: Asked): Answered | Promise<Answered> {
-    const known = this.#fromMemory(asked, instantOf(this.#clock));
-    if (known !== undefined) return known;
+    // A miss keeps a copy. If the objects of `readCall` outlived collections while a cache fills,
+    // V8 would make all later ones in the old generation, those of hits too.
+    return this.#fromMemory(asked, instantOf(this.#clock)) ?? this.#miss({ ...asked });
+  }
+
+  #miss(asked: Asked): Promise<Answered> {
     this.#parts.counters.misses += 1;
     const { tracer } = this.#parts.options;
     if (tracer !== undefined) return traceMiss(tracer, () => this.#fromAuthority(asked));
