@@ -5,7 +5,8 @@ import { mintSessionId } from "#server/session/token.js";
 import { createKeySpace } from "#server/store/redis/link/keys.js";
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
-import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it } from "vitest";
+import { Cluster } from "ioredis";
+import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it, vi } from "vitest";
 
 import type { StoreHarness } from "../contract/harness.js";
 import { PARTITION, request, SUBJECT, TENANT, type Ticket, World } from "../contract/world.js";
@@ -78,6 +79,22 @@ describe("a slot that is being moved, J-30", () => {
     const sizes = await world.store.measure();
     return sizes.find(({ partition }) => partition === PARTITION)?.liveSessions;
   }
+
+  it("answers for a session that has not moved, whatever else is asked in its turn", async () => {
+    const [stayed, moved] = [await world.create(), await world.create()];
+    const madeUp = { ...stayed, sessionId: mintSessionId(PARTITION) };
+    await move.begin((name) => name.endsWith(moved.sessionId));
+    expect(await eventually(async () => await world.outcome(stayed))).toBe("valid");
+    using sent = vi.spyOn(Cluster.prototype, "sendCommand");
+
+    const others = Promise.allSettled([world.outcome(moved), world.outcome(madeUp)]);
+
+    expect(await world.outcome(stayed)).toBe("valid");
+    expect(await others).toMatchObject([{ status: "rejected" }, { status: "rejected" }]);
+    // Once with the others and once alone: it did not wait for their tries.
+    const own = sent.mock.calls.filter(([{ args }]) => args.join().includes(stayed.sessionId));
+    expect(own).toHaveLength(2);
+  });
 
   it.each([
     ["the session", (name: string) => name.includes(":s:")],

@@ -64,9 +64,11 @@ async function ask(
   partition: number,
   questions: readonly Question[],
 ): Promise<void> {
-  // A corrupt record stops the script for all. Asked one by one, it hurts only itself.
+  // A corrupt record stops the script for all. So does a key that a moving slot lacks, also that of
+  // a made-up token. Asked one by one, each hurts only itself.
   function splitAtError(code: string): Promise<Reply> | undefined {
-    return questions.length > 1 && !isRefusal(code) ? Promise.resolve(null) : undefined;
+    const mayBeOfOne = code === "TRYAGAIN" || !isRefusal(code);
+    return questions.length > 1 && mayBeOfOne ? Promise.resolve(null) : undefined;
   }
   try {
     const call = toCall(link, partition, questions);
@@ -110,7 +112,8 @@ function toCall(link: RedisLink, partition: number, questions: readonly Question
     packed += digestOf(command) + link.keys.tenant(command.tenantId) + (command.touch ? "1" : "0");
   }
   const args = [packed, options === undefined ? "" : JSON.stringify(options)];
-  return { partition, attempt: "validate a token", weight: questions.length, keys, args };
+  const weight = questions.length;
+  return { partition, attempt: "validate a token", weight, isShared: weight > 1, keys, args };
 }
 
 /** Returns 64 characters, also where no token is presented: fewer would shift the questions of others. */

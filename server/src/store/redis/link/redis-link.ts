@@ -85,6 +85,8 @@ export interface LinkCall extends ScriptCall {
   readonly attempt: string;
   /** The number of sessions that it is about. @default 1 */
   readonly weight?: number;
+  /** True if it is split, not tried again, where a moving slot lacks some of its keys. @default false */
+  readonly isShared?: boolean;
 }
 
 /** The way to Redis for every script. */
@@ -250,7 +252,7 @@ export class RedisLink {
         const code = replyCode(error);
         // Nobody waits for a late reply, but what it tells has happened.
         if (code === undefined) this.#learnLate(call.partition, reply).catch(() => undefined);
-        if (!isMovingSlot(code) || !(await this.#moves.next(code, endsAtMs))) throw error;
+        if (!isTriedAgain(call, code) || !(await this.#moves.next(code, endsAtMs))) throw error;
         if (code === "MOVED") this.#close(call.partition);
         // The other node's history has to be compared first, whoever found out that the slot moved.
         if (!OPENING.has(name)) await this.ready(call.partition);
@@ -345,4 +347,8 @@ export class RedisLink {
       this.flush();
     });
   }
+}
+
+function isTriedAgain({ isShared }: LinkCall, code: string | undefined): boolean {
+  return code === "TRYAGAIN" ? isShared !== true : isMovingSlot(code);
 }
