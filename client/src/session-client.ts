@@ -167,7 +167,8 @@ class AuthorityClient implements SessionClient {
     if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
     this.#core.watch.start();
     const answered = this.#core.validator.answer(token, options, this.#scope);
-    return (answered instanceof Promise ? await answered : answered).validation;
+    // Not `instanceof`: a service may have replaced the global Promise, as zone.js does.
+    return ("validation" in answered ? answered : await answered).validation;
   }
 
   async validateAnyTenant(

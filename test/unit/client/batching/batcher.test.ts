@@ -1,6 +1,6 @@
 import { SessionAuthorityError } from "#client/base/errors.js";
 import type { SessionClientOptions } from "#client/options/client-options.js";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { BatchingTransport, tokenIn, yesTo } from "../support/batching-bench.js";
 import { createBench } from "../support/client-bench.js";
@@ -90,6 +90,16 @@ describe("concurrent misses (P-111)", () => {
     const { answers } = await ask(2);
     expect(await impatient).toMatchObject({ reason: "cancelled" });
     expect(transport.sizes).toEqual([2]);
+    await settle();
+    expect(await Promise.all(answers)).toMatchObject([{ kind: "valid" }, { kind: "valid" }]);
+  });
+
+  it("are answered in a service that has replaced the global Promise", async () => {
+    const { ask, settle } = await start();
+    vi.stubGlobal("Promise", class extends Promise<unknown> {});
+    const asking = ask(2);
+    vi.unstubAllGlobals();
+    const { answers } = await asking;
     await settle();
     expect(await Promise.all(answers)).toMatchObject([{ kind: "valid" }, { kind: "valid" }]);
   });
