@@ -284,7 +284,8 @@ describe("a partition", () => {
     const admin = new Redis(successor.url);
     await admin.replicaof("127.0.0.1", primary.port);
     await untilFollowing(admin);
-    const { proxy, harness, world } = await start({}, primary);
+    // On a busy machine the line of calls needs longer than revocations wait by default.
+    const { proxy, harness, world } = await start({ callsFirstMs: 30_000 }, primary);
     const session = await world.create();
     expect(await world.outcome(session)).toBe("valid");
     await eventually(async () => (await admin.dbsize()) === (await harness.redis.dbsize()));

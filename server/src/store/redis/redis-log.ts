@@ -38,6 +38,8 @@ interface LogOptions {
   readonly report: HistoryReport;
   /** False where there are no nudges, and timers find the news. */
   readonly pubSub: boolean;
+  /** In place of `CALLS_FIRST_MS`. */
+  readonly callsFirstMs: number | undefined;
 }
 
 /**
@@ -71,7 +73,7 @@ export class RedisLog implements RevocationLog {
   #isNamed = false;
   #revoking = 0;
 
-  constructor({ lines, leaseMaxMs, clock, report, pubSub }: LogOptions) {
+  constructor({ lines, leaseMaxMs, clock, report, pubSub, callsFirstMs }: LogOptions) {
     this.#lines = lines;
     this.#leaseMaxMs = leaseMaxMs;
     this.#clock = clock;
@@ -84,7 +86,8 @@ export class RedisLog implements RevocationLog {
     lines.revocations.openWith(async (partition) => {
       // A line that broke may lead to a successor now, and this one still to the replaced primary:
       // a revocation there would be lost.
-      await within(systemClock.monotonicMs() + CALLS_FIRST_MS, this.#callsAreOpen(partition));
+      const endsAtMs = systemClock.monotonicMs() + (callsFirstMs ?? CALLS_FIRST_MS);
+      await within(endsAtMs, this.#callsAreOpen(partition, endsAtMs));
       await this.#pull(lines.revocations, { partition, from: undefined, limit: 1 });
     });
   }
@@ -152,9 +155,8 @@ export class RedisLog implements RevocationLog {
   }
 
   /** Resolves once the line of calls has a connection again, and was pulled there or refused. */
-  async #callsAreOpen(partition: number): Promise<void> {
+  async #callsAreOpen(partition: number, endsAtMs: number): Promise<void> {
     const { calls } = this.#lines;
-    const endsAtMs = systemClock.monotonicMs() + CALLS_FIRST_MS;
     while (!calls.isConnected && systemClock.monotonicMs() < endsAtMs) await sleep(5);
     await calls.ready(partition).catch(() => undefined);
   }

@@ -81,6 +81,8 @@ export interface RedisStoreOptions extends StoreOptions {
    * them is said again. 0: nothing is. @default 300_000
    */
   readonly rememberForMs?: number;
+  /** The longest wait of revocations for the line of calls after a break, in ms. @default 200 */
+  readonly callsFirstMs?: number;
   /** Time between two rounds of the reaper, in ms, ± 20 %. 0: it never runs. @default 1_000 */
   readonly reapIntervalMs?: number;
 }
@@ -166,6 +168,7 @@ class RedisStore implements Store {
       clock,
       report: this.#report,
       pubSub,
+      callsFirstMs: options.callsFirstMs,
     });
     this.log = this.#log;
     this.#subscriber = pubSub
