@@ -102,7 +102,7 @@ export const ARROWS = {
     cache: ["base"],
     options: ["base", "transport", "cache"],
     freshness: ["base", "transport", "cache"],
-    batching: ["base", "transport"],
+    batching: ["base", "tracing", "transport"],
     validating: ["base", "tracing", "transport", "cache", "options", "freshness", "batching"],
     mutating: ["base", "transport", "cache", "options", "freshness"],
     following: ["base", "cache", "freshness", "validating"],

@@ -6,7 +6,7 @@ import { buildParts } from "#server/authority/parts.js";
 import { bind } from "#server/transport/bind.js";
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { ServerCredentials } from "@grpc/grpc-js";
-import { context, trace } from "@opentelemetry/api";
+import { context, INVALID_SPAN_CONTEXT, trace } from "@opentelemetry/api";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { callersSection, ConfigurationOnDisk, newServiceKey } from "../support/callers.js";
@@ -14,6 +14,7 @@ import { eventually } from "../support/eventually.js";
 import { traceService } from "../support/service-traces.js";
 import { createService, warm } from "../support/services.js";
 import { failure, SessionApi } from "../support/session-api.js";
+import { tokenIn } from "../unit/client/support/batching-bench.js";
 
 const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags: 0 };
 
@@ -68,6 +69,50 @@ describe("the traces of a client", () => {
     expect(shared?.parentSpanContext).toEqual(first.spanContext());
     expect(shared?.attributes["error.type"]).toBe("UNAVAILABLE");
     expect(linked?.links).toMatchObject([{ context: shared?.spanContext() }]);
+  });
+});
+
+describe("the span of a batch", () => {
+  async function start() {
+    const authority = await startTestAuthority({ maxStalenessMs: 30_000 });
+    const traces = traceService();
+    const { tracerProvider } = traces;
+    const service = createService(authority.address, { tracerProvider, deadlineMs: 30_000 });
+    onTestFinished(async () => {
+      await service.close();
+      await authority.close();
+      traces[Symbol.dispose]();
+    });
+    let next = 0;
+    return { traces, ask: () => service.validate(tokenIn(0, next++)) };
+  }
+
+  it("names the miss of each sampled caller, and of no other", async () => {
+    const { traces, ask } = await start();
+
+    await Promise.all([
+      ask(),
+      context.with(trace.setSpanContext(context.active(), UNSAMPLED), ask),
+      ...["first", "second", "third"].map((name) => traces.request(name, ask)),
+    ]);
+
+    const [batch] = traces.spans();
+    const misses = traces.spans().filter(({ name }) => name === "coatcheck.validate");
+    expect(batch?.name).toBe("coatcheck.v1.SessionService/BatchValidateSessions");
+    expect(misses).toHaveLength(3);
+    expect([batch?.parentSpanContext, ...(batch?.links ?? []).map((link) => link.context)]).toEqual(
+      misses.map((miss) => miss.spanContext()),
+    );
+  });
+
+  it("begins no trace for callers whose spans belong to none", async () => {
+    const { traces, ask } = await start();
+
+    await context.with(trace.setSpanContext(context.active(), INVALID_SPAN_CONTEXT), () =>
+      Promise.all([ask(), ask()]),
+    );
+
+    expect(traces.spans().map(({ name }) => name)).toEqual([]);
   });
 });
 

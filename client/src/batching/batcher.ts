@@ -1,9 +1,10 @@
-import { context, type Context, trace } from "@opentelemetry/api";
+import { context, type Context } from "@opentelemetry/api";
 
 import type { Clock } from "../base/clock.js";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { ValidationReply } from "../base/session.js";
 import type { BatchReply, ValidateCall } from "../base/validate-call.js";
+import { activeSpans } from "../tracing/spans.js";
 import type { Transport } from "../transport/transport.js";
 import { isRepeatedAfter, isSplitAfter, pauseMsAfter } from "./batch-failure.js";
 import { Lanes, type LaneItem } from "./lanes.js";
@@ -94,7 +95,7 @@ export class Batcher {
     try {
       const deadlineMs = Math.min(...items.map((item) => this.#leftMs(item)));
       const calls = items.map(({ outgoing }) => outgoing.call);
-      const parents = items.flatMap((item) => trace.getSpan(item.trace) ?? []);
+      const parents = items.flatMap((item) => activeSpans(item.trace));
       for (const { outgoing } of items) outgoing.onSend();
       replies = await context.with(items[0]?.trace ?? context.active(), () =>
         this.#transport.validateBatch?.(calls, { deadlineMs, parents }),

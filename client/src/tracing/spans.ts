@@ -33,9 +33,9 @@ interface CallSpan {
   end(status: string): void;
 }
 
-/** Returns the span that the running code works for, as a list of one or none. */
-export function activeSpans(): readonly Span[] {
-  const span = trace.getActiveSpan();
+/** Returns the span that the code of a context works for, as a list of one or none. */
+export function activeSpans(within = context.active()): readonly Span[] {
+  const span = trace.getSpan(within);
   return span !== undefined && isSpanContextValid(span.spanContext()) ? [span] : [];
 }
 

@@ -33,12 +33,24 @@ export async function serveMetrics(
   });
 }
 
-/** Sends traces and metrics to a collector where it was asked to, and loads the SDK only then. */
+/**
+ * Sends traces and metrics to a collector where it was asked to, and loads the SDK only then.
+ * Rejects with a `RangeError` where an exporter refuses its variables.
+ */
 export async function exportTelemetry(
   parts: AuthorityParts,
   { otlp }: AuthorityOptions,
 ): Promise<OtlpExport | undefined> {
   if (otlp === undefined) return undefined;
   const { startOtlpExport } = await import("../telemetry/otlp-export.js");
-  return startOtlpExport(otlp, createMetricsSource(parts), parts.log);
+  const source = createMetricsSource(parts);
+  try {
+    return startOtlpExport(otlp, source, parts.log);
+  } catch {
+    // The exporter's own error quotes the header or the endpoint, with its secret (S-44).
+    throw new RangeError(
+      "Cannot export telemetry: OTEL_EXPORTER_OTLP_ENDPOINT must be a URL, and " +
+        "OTEL_EXPORTER_OTLP_HEADERS name=value pairs in printable ASCII; so must those of each signal",
+    );
+  }
 }
