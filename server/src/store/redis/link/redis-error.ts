@@ -86,8 +86,13 @@ export function driverMessage(error: unknown): string {
 }
 
 /** True if the code tells that a slot of the cluster is being moved, and that nothing was applied. */
-export function isMovingSlot(code: string | undefined): boolean {
+function isMovingSlot(code: string | undefined): boolean {
   return code === "TRYAGAIN" || code === "ASK" || code === "MOVED" || code === "CLUSTERDOWN";
+}
+
+/** True if a call waits for a moving slot. A shared one does not wait for the keys of some. */
+export function isTriedAgain(call: { readonly isShared?: boolean }, code?: string): boolean {
+  return code === "TRYAGAIN" ? call.isShared !== true : isMovingSlot(code);
 }
 
 /** True if Redis refused a script before it ran, so that nothing was applied. */

@@ -14,8 +14,8 @@ import type { PartitionKnowledge } from "./partition-knowledge.js";
 import {
   HistoryChangedError,
   isChangeOfPrimary,
-  isMovingSlot,
   isRefusal,
+  isTriedAgain,
   notReady,
   replyCode,
   silent,
@@ -347,8 +347,4 @@ export class RedisLink {
       this.flush();
     });
   }
-}
-
-function isTriedAgain({ isShared }: LinkCall, code: string | undefined): boolean {
-  return code === "TRYAGAIN" ? isShared !== true : isMovingSlot(code);
 }
