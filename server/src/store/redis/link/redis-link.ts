@@ -39,9 +39,8 @@ import { callScript, type ScriptCall, type ScriptClient, type ScriptName } from 
  * Where Redis owes an answer for longer than a caller waits, new calls fail at once, and
  * nothing of them is sent: each would only add to what it has to do.
  *
- * Writes to the socket are held back to the end of the turn: one system call for all
- * the commands of a turn instead of one for each, which is worth more than anything
- * else on the hot path.
+ * Writes to the socket are held back to the end of the turn: one system call for all its
+ * commands instead of one for each, which is worth more than anything else on the hot path.
  */
 
 /** The most attempts to open a partition: a cluster that learns its slots breaks a few times. */
