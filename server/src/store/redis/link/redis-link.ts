@@ -14,8 +14,8 @@ import type { PartitionKnowledge } from "./partition-knowledge.js";
 import {
   HistoryChangedError,
   isChangeOfPrimary,
-  isMovingSlot,
   isRefusal,
+  isTriedAgain,
   notReady,
   replyCode,
   silent,
@@ -39,9 +39,8 @@ import { callScript, type ScriptCall, type ScriptClient, type ScriptName } from 
  * Where Redis owes an answer for longer than a caller waits, new calls fail at once, and
  * nothing of them is sent: each would only add to what it has to do.
  *
- * Writes to the socket are held back to the end of the turn: one system call for all
- * the commands of a turn instead of one for each, which is worth more than anything
- * else on the hot path.
+ * Writes to the socket are held back to the end of the turn: one system call for all its
+ * commands instead of one for each, which is worth more than anything else on the hot path.
  */
 
 /** The most attempts to open a partition: a cluster that learns its slots breaks a few times. */
@@ -85,6 +84,8 @@ export interface LinkCall extends ScriptCall {
   readonly attempt: string;
   /** The number of sessions that it is about. @default 1 */
   readonly weight?: number;
+  /** True if it is split, not tried again, where a moving slot lacks some of its keys. @default false */
+  readonly isShared?: boolean;
 }
 
 /** The way to Redis for every script. */
@@ -250,7 +251,7 @@ export class RedisLink {
         const code = replyCode(error);
         // Nobody waits for a late reply, but what it tells has happened.
         if (code === undefined) this.#learnLate(call.partition, reply).catch(() => undefined);
-        if (!isMovingSlot(code) || !(await this.#moves.next(code, endsAtMs))) throw error;
+        if (!isTriedAgain(call, code) || !(await this.#moves.next(code, endsAtMs))) throw error;
         if (code === "MOVED") this.#close(call.partition);
         // The other node's history has to be compared first, whoever found out that the slot moved.
         if (!OPENING.has(name)) await this.ready(call.partition);
