@@ -103,7 +103,7 @@ afterAll(async () => {
 
 function recordOf({ owner, familyAt, familyOf, ...fields }: Case["sessions"][0]): object {
   const [tenant, client] = owner;
-  const family = familyOf && `${familyAt ?? fields.issued} ${familyOf}`;
+  const family = familyOf === undefined ? undefined : `${familyAt ?? fields.issued} ${familyOf}`;
   const end = {
     end_outcome: "expired-idle",
     end_at: 1,

@@ -33,7 +33,7 @@ export class Listeners<Event> {
       try {
         const returned = listener(event);
         // An async function is a listener as well, and its mistake a rejection.
-        if (returned instanceof Promise) returned.catch(this.#onFailed);
+        if (returned !== undefined) Promise.resolve(returned).catch(this.#onFailed);
       } catch (thrown) {
         this.#onFailed(thrown);
       }

@@ -89,7 +89,7 @@ function currentKey(read: () => unknown): string | undefined {
   try {
     const key = read();
     // A promise is no key, and if it fails, nobody else listens.
-    if (key instanceof Promise) key.catch(() => undefined);
+    if (typeof key === "object") Promise.resolve(key).catch(() => undefined);
     return isServiceKey(key) ? key : undefined;
   } catch {
     return undefined;

@@ -41,7 +41,7 @@ export function createValidate(
   function endTurn(): void {
     for (const [partition, questions] of unsent) {
       for (let first = 0; first < questions.length; first += STEP_SESSIONS) {
-        void ask(link, partition, questions.slice(first, first + STEP_SESSIONS));
+        send(link, partition, questions.slice(first, first + STEP_SESSIONS));
       }
     }
     unsent.clear();
@@ -58,7 +58,13 @@ export function createValidate(
     });
 }
 
-/** Runs one script for some questions, and tells each its answer or its error. Never rejects. */
+/** Runs one script for some questions, and tells each its answer or its error. */
+function send(link: RedisLink, partition: number, questions: readonly Question[]): void {
+  ask(link, partition, questions).catch((error: unknown) => {
+    for (const { reject } of questions) reject(error);
+  });
+}
+
 async function ask(
   link: RedisLink,
   partition: number,
@@ -70,24 +76,18 @@ async function ask(
     const mayBeOfOne = code === "TRYAGAIN" || !isRefusal(code);
     return questions.length > 1 && mayBeOfOne ? Promise.resolve(null) : undefined;
   }
-  try {
-    const call = toCall(link, partition, questions);
-    const traces: CallTrace[] = [];
-    for (const question of questions) traces.push(...question.traces);
-    const reply = await withTraces(traces, () =>
-      link.run("validate_session", call, (code) =>
-        code === "MISCONF"
-          ? link.send("validate_readonly", call, splitAtError)
-          : splitAtError(code),
-      ),
-    );
-    if (reply === null && questions.length > 1) {
-      for (const question of questions) void ask(link, partition, [question]);
-    } else {
-      tell(questions, new ReplyList(reply));
-    }
-  } catch (error) {
-    for (const { reject } of questions) reject(error);
+  const call = toCall(link, partition, questions);
+  const traces: CallTrace[] = [];
+  for (const question of questions) traces.push(...question.traces);
+  const reply = await withTraces(traces, () =>
+    link.run("validate_session", call, (code) =>
+      code === "MISCONF" ? link.send("validate_readonly", call, splitAtError) : splitAtError(code),
+    ),
+  );
+  if (reply === null && questions.length > 1) {
+    for (const question of questions) send(link, partition, [question]);
+  } else {
+    tell(questions, new ReplyList(reply));
   }
 }
 
