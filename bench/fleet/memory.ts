@@ -9,10 +9,12 @@ export interface Memory {
 
 /**
  * The flags of a process whose memory is read. The young generation is held at 16 MB a half: V8
- * would grow and shrink it by more than anything that is looked for.
+ * would grow and shrink it by more than anything that is looked for. And a collection compacts, or
+ * the gaps between objects would count as growth.
  */
 export const MEMORY_FLAGS = [
   "--expose-gc",
+  "--compact-on-every-full-gc",
   "--min-semi-space-size=16",
   "--max-semi-space-size=16",
   `--import=${new URL("processes/memory-probe.mjs", import.meta.url).href}`,

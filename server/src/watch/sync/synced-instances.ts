@@ -73,12 +73,24 @@ export class SyncedInstances {
       atMs: this.#clock.monotonicMs(),
     });
     this.#size += 1;
+    if (before === undefined) this.#forgetSilent();
     if (own.size > INSTANCES_PER_CALLER_MAX) this.#forgetOne(own);
     else if (this.#size > INSTANCES_MAX) this.#forgetOne(this.#largest(own));
   }
 
   /** Lists the instances of the last minute, the longest silent of each caller first. */
   list(): readonly SyncedInstance[] {
+    const nowMs = this.#clock.monotonicMs();
+    this.#forgetSilent();
+    return [...this.#callers.values()].flatMap((instances) =>
+      [...instances.values()].map(({ atMs, ...report }) => ({
+        ...report,
+        lastSyncAgeMs: nowMs - atMs,
+      })),
+    );
+  }
+
+  #forgetSilent(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [caller, instances] of this.#callers) {
       for (const [key, { atMs }] of instances) {
@@ -87,12 +99,6 @@ export class SyncedInstances {
       }
       if (instances.size === 0) this.#callers.delete(caller);
     }
-    return [...this.#callers.values()].flatMap((instances) =>
-      [...instances.values()].map(({ atMs, ...report }) => ({
-        ...report,
-        lastSyncAgeMs: nowMs - atMs,
-      })),
-    );
   }
 
   #largest(own: Instances): Instances {

@@ -56,6 +56,16 @@ describe("the instances that synced lately", () => {
     expect(instances.list()).toMatchObject([{ staleAccepts: Number.MAX_SAFE_INTEGER }]);
   });
 
+  it("are forgotten as new ones come, also where nobody lists them", () => {
+    instances.note(report("gone", { staleAccepts: 2 }));
+    clock.advance(60_001);
+
+    instances.note(report("new"));
+    instances.note(report("gone"));
+
+    expect(instances.list().map(({ staleAccepts }) => staleAccepts)).toEqual([0, 0]);
+  });
+
   it("are forgotten after a minute of silence, and not before", () => {
     instances.note(report("a"));
     clock.advance(1);
