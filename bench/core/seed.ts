@@ -1,6 +1,8 @@
 import { randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { call, connect, type Connection } from "#server/cli/operator/connection.js";
+import { CommandError, EXIT } from "#server/cli/operator/exit.js";
 import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
 
 /** The tenant of seeded sessions. */
@@ -21,6 +23,9 @@ export const SESSION_FACTS = {
 };
 
 const CREATIONS_AT_ONCE = 32;
+/** Enough to outlast a short stall of Redis, and few enough to report a wrong address soon. */
+const ATTEMPTS_MAX = 4;
+const RETRY_PAUSE_MS = 1_000;
 
 /** Makes names of subjects that have no session yet. */
 export function newSubjects(count: number): string[] {
@@ -58,10 +63,25 @@ export async function createSessions(
         tenantId,
         subject,
       });
-      const { token, session }: CreateSessionResponse = await call(connection, create, request);
+      const { token, session } = await withRetries<CreateSessionResponse>(
+        async () => await call(connection, create, request),
+      );
       seeded.push({ token, sessionId: session?.sessionId ?? "", subject });
     }
   }
   await Promise.all(Array.from({ length: CREATIONS_AT_ONCE }, work));
   return seeded;
+}
+
+/** Tries again while the authority is unavailable. A lost answer leaves a spare session, which expires. */
+async function withRetries<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  for (let attempts = 1; ; attempts += 1) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const isUnavailable = error instanceof CommandError && error.exitCode === EXIT.unavailable;
+      if (!isUnavailable || attempts === ATTEMPTS_MAX) throw error;
+    }
+    await sleep(RETRY_PAUSE_MS);
+  }
 }
