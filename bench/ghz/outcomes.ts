@@ -66,7 +66,16 @@ export function checkOutcomes({
   });
   if (wrong.length > 0) {
     throw new Error(
-      `The run is no result: in the authority ${wrong.join(", ")}. To a load generator a refused token is [OK] too`,
+      `The run is no result: in the authority ${wrong.join(", ")}. Tokens were refused, which is [OK] to a load generator; or the target has more replicas (--replica) or other users (--shared)`,
+    );
+  }
+}
+
+/** Throws if ghz sent a request twice. A repeated mutation changes nothing, but the counters may count it. */
+export function checkNoRepeats(calls: number, requests: number): void {
+  if (calls > requests) {
+    throw new Error(
+      `The run is no result: ghz sent ${calls} calls for ${requests} sessions, and a repeat changes nothing. Leave out --duration and --total, and set the length with seed --subjects`,
     );
   }
 }

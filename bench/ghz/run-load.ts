@@ -9,7 +9,14 @@ import {
   ValidationOutcome,
 } from "@coatcheck/proto";
 
-import { checkOutcomes, checkStatuses, outcomeName, readCounts, sumCounts } from "./outcomes.js";
+import {
+  checkNoRepeats,
+  checkOutcomes,
+  checkStatuses,
+  outcomeName,
+  readCounts,
+  sumCounts,
+} from "./outcomes.js";
 import { type GhzReport, runGhz } from "./program.js";
 import { filesOf, type Site } from "./seed-load.js";
 import { partsOf } from "./workloads.js";
@@ -52,6 +59,9 @@ export async function runLoad(
   const reports = await running;
   const after = { ...(await readCounts(replicas)), watchers };
 
+  for (const { name, count, isUsedUp = false } of reports) {
+    if (isUsedUp) checkNoRepeats(count, readTokens(filesOf(site, load, name).data).length);
+  }
   const effects = reports.flatMap(
     ({ statuses, errors, effect, status = "OK", isOverload = false }) => {
       checkStatuses({ statuses, errors }, status, isOverload);
@@ -65,10 +75,14 @@ export async function runLoad(
   return reports;
 }
 
+function readTokens(dataPath: string): string[] {
+  if (!existsSync(dataPath)) throw new Error(`Cannot read ${dataPath}: seed this load first`);
+  return readFileSync(dataPath, "utf8").match(/(?<="token": ?")[^"]*/g) ?? [];
+}
+
 /** Asks about some tokens first: in the counters, the calls of others could hide a wrong run. */
 async function checkSample({ connection, tenantId }: Site, dataPath: string): Promise<void> {
-  if (!existsSync(dataPath)) throw new Error(`Cannot read ${dataPath}: seed this load first`);
-  const tokens = readFileSync(dataPath, "utf8").match(/(?<="token": ?")[^"]*/g) ?? [];
+  const tokens = readTokens(dataPath);
   const validate = connection.sessions.validateSession.bind(connection.sessions);
   const stride = Math.ceil(tokens.length / SAMPLE_TOKENS);
   for (const token of tokens.filter((_token, index) => index % stride === 0)) {
@@ -81,7 +95,7 @@ async function checkSample({ connection, tenantId }: Site, dataPath: string): Pr
     if (outcome !== ValidationOutcome.VALID || superseded) {
       const state = superseded ? "rotated" : outcomeName(outcome);
       throw new Error(
-        `A token in ${dataPath} is ${state}, which ghz would count as [OK]: seed again`,
+        `A token in ${dataPath} is ${state}, which ghz would count as [OK]: seed again, with the same --target and --tenant as this run`,
       );
     }
   }

@@ -3,7 +3,12 @@ import { connect } from "#server/cli/operator/connection.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { seedSessions } from "../../../bench/core/seed.js";
-import { checkOutcomes, checkStatuses, readCounts } from "../../../bench/ghz/outcomes.js";
+import {
+  checkNoRepeats,
+  checkOutcomes,
+  checkStatuses,
+  readCounts,
+} from "../../../bench/ghz/outcomes.js";
 import { closedLoop } from "../../../bench/load/closed-loop.js";
 import { validateRequests } from "../../../bench/load/requests.js";
 import { ROOT } from "../../support/child.js";
@@ -52,6 +57,15 @@ describe("the outcome check of a load", () => {
     expect(() => {
       checkStatuses({ statuses: {} }, "OK", true);
     }).toThrow("no result");
+  });
+
+  it("refuses more mutations than there were sessions", () => {
+    expect(() => {
+      checkNoRepeats(20, 20);
+    }).not.toThrow();
+    expect(() => {
+      checkNoRepeats(21, 20);
+    }).toThrow("21 calls for 20 sessions");
   });
 
   it("tells right tokens, malformed ones and failed calls apart on a real authority", async () => {
