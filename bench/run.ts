@@ -21,7 +21,7 @@ const USAGE = `Usage: npm run bench -- [scenario or group]... [options]
   --profile        write a CPU profile of each replica, and its top self times as text
   --out FOLDER     the results to update (bench/results/full, quick or profiled)
   --report         run nothing, and write the report and the plots again
-  --compare A B    run nothing, and say what moved from the results in folder A to those in B
+  --compare A B    run nothing, and say what moved from the full runs in folder A to those in B
 `;
 
 await runCommand(async () => {
@@ -44,6 +44,8 @@ await runCommand(async () => {
     return true;
   }
   if (values.compare) {
+    const empty = positionals.find((each) => Object.keys(readResults(each)).length === 0);
+    if (empty !== undefined) throw new Error(`Cannot compare ${empty}: it has no results`);
     const [before, after] = positionals.map(readResults);
     if (!before || !after) throw new Error("--compare needs two folders");
     const { lines, regressions } = compare(before, after);

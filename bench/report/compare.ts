@@ -43,7 +43,9 @@ export function compare(before: Results, after: Results): { lines: string[]; reg
     else say(`${name}: not compared, it needs a full run in both`);
   }
   if (compared + regressions === 0)
-    throw new Error("The two folders have no full run of a scenario in common");
+    throw new Error(
+      "The two folders have no full run of a scenario in common. Runs with --quick or --profile are not compared",
+    );
   return {
     lines: [...lines, `Figures compared: ${compared}. Regressions: ${regressions}.`],
     regressions,
