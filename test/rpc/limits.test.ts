@@ -558,14 +558,14 @@ describe("a replica whose store is slow", () => {
     const token = formatToken(`00${"A".repeat(22)}`, "B".repeat(43));
     const items = Array.from({ length: 14 }, () => ({ token }));
     held.push(api.batch(items));
-    await eventually(() => waiting === 1);
+    await eventually(() => waiting === items.length);
 
     expect(await failure(api.validate(token))).toMatchObject({
       reason: "OVERLOADED",
       metadata: { shed: "validate" },
     });
     held.push(api.revokeSubject());
-    await eventually(() => waiting === 2);
+    await eventually(() => waiting === items.length + 1);
     open();
     await Promise.all(held);
     expect((await api.batch([...items, ...items, ...items])).items).toHaveLength(42);

@@ -1,6 +1,6 @@
 // Loaded before a compiled entry, for `readMemory`: on SIGUSR2 it collects garbage and prints bytes.
 
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 
 let prints = 0;
 
@@ -10,6 +10,9 @@ process.on("SIGUSR2", async () => {
     globalThis.gc();
     await nextTurn();
   }
-  const { heapUsed, external, rss } = process.memoryUsage();
+  const { heapUsed, external } = process.memoryUsage();
+  // Another thread returns the pages that were emptied.
+  await sleep(250);
+  const rss = process.memoryUsage.rss();
   console.log(`memory ${prints++}: ${heapUsed + external} ${rss}`);
 });
