@@ -168,6 +168,33 @@ describe("the fast path of a validation", () => {
     expect(taken).toBeGreaterThan(500);
   }, 300_000);
 
+  it("stops at the cutoff of a later question's subject, where the client is the same, I1", async () => {
+    const head = { gen: GEN, seq: 10, "cut:s:bob": `${GEN}-7 - 1 admin admin - why` };
+    const questions = [0, 1].map((session) => ({
+      session,
+      token: TOKEN,
+      tenant: TENANT,
+      touch: 0,
+    }));
+    const taken = new Set<string>();
+
+    for (const drawn of fc.sample(cases, { numRuns: 50, seed: 1 })) {
+      const first = { ...drawn.sessions[0], subject: "alice" } as const;
+      for (const subject of ["alice", "bob"] as const) {
+        const both: Case["sessions"] = [first, { ...first, subject }];
+        const { reply } = await run(alone, {
+          ...drawn,
+          head: { ...drawn.head, ...head },
+          sessions: both,
+          questions,
+        });
+        if (Array.isArray(reply)) taken.add(subject);
+      }
+    }
+
+    expect([...taken]).toEqual(["alice"]);
+  });
+
   it("goes by the clock of Redis where no later time is known", async () => {
     const before = Number((await redis.time())[0]) * 1_000;
     const drawn = fc.sample(cases, { numRuns: 50, seed: 1 });
