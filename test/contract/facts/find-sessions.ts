@@ -70,6 +70,15 @@ export function describeFind(fact: Fact): void {
       expect(found.steps).toBeGreaterThan(3);
     });
 
+    fact("ends a step though none of the sessions that it read matched", async (world) => {
+      await createMany(world);
+
+      const found = await find(world, { factsWith: [Buffer.from("in no session")] });
+
+      expect(found.ids).toEqual([]);
+      expect(found.steps).toBeGreaterThan(2);
+    });
+
     fact("finds those of a tenant, and passes over many others at once", async (world) => {
       const session = await world.create();
       await createMany(world, { tenantId: "umbrella" });
