@@ -24,3 +24,5 @@ plugins:
       - outputJsonMethods=false
       - exportCommonSymbols=false
       - unrecognizedEnum=false
+      # TypeScript 7 rejects the helper type that this would bring.
+      - useExactTypes=false

@@ -533,10 +533,10 @@ export const GetStatsRequest: MessageFns<GetStatsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<GetStatsRequest>, I>>(base?: I): GetStatsRequest {
-    return GetStatsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<GetStatsRequest>): GetStatsRequest {
+    return GetStatsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<GetStatsRequest>, I>>(object: I): GetStatsRequest {
+  fromPartial(object: DeepPartial<GetStatsRequest>): GetStatsRequest {
     const message = createBaseGetStatsRequest();
     message.days = object.days ?? 0;
     message.tenantId = object.tenantId ?? "";
@@ -771,10 +771,10 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<GetStatsResponse>, I>>(base?: I): GetStatsResponse {
-    return GetStatsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<GetStatsResponse>): GetStatsResponse {
+    return GetStatsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<GetStatsResponse>, I>>(object: I): GetStatsResponse {
+  fromPartial(object: DeepPartial<GetStatsResponse>): GetStatsResponse {
     const message = createBaseGetStatsResponse();
     message.serverVersion = object.serverVersion ?? "";
     message.store = object.store ?? "";
@@ -1009,10 +1009,10 @@ export const PeriodStats: MessageFns<PeriodStats> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<PeriodStats>, I>>(base?: I): PeriodStats {
-    return PeriodStats.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<PeriodStats>): PeriodStats {
+    return PeriodStats.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<PeriodStats>, I>>(object: I): PeriodStats {
+  fromPartial(object: DeepPartial<PeriodStats>): PeriodStats {
     const message = createBasePeriodStats();
     message.from = (object.from !== undefined && object.from !== null) ? Timestamp.fromPartial(object.from) : undefined;
     message.created = (object.created !== undefined && object.created !== null) ? BigInt(object.created) : 0n;
@@ -1099,10 +1099,10 @@ export const PeriodStats_Revoked: MessageFns<PeriodStats_Revoked> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<PeriodStats_Revoked>, I>>(base?: I): PeriodStats_Revoked {
-    return PeriodStats_Revoked.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<PeriodStats_Revoked>): PeriodStats_Revoked {
+    return PeriodStats_Revoked.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<PeriodStats_Revoked>, I>>(object: I): PeriodStats_Revoked {
+  fromPartial(object: DeepPartial<PeriodStats_Revoked>): PeriodStats_Revoked {
     const message = createBasePeriodStats_Revoked();
     message.reason = object.reason ?? 0;
     message.count = (object.count !== undefined && object.count !== null) ? BigInt(object.count) : 0n;
@@ -1169,10 +1169,10 @@ export const PeriodStats_Bucket: MessageFns<PeriodStats_Bucket> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<PeriodStats_Bucket>, I>>(base?: I): PeriodStats_Bucket {
-    return PeriodStats_Bucket.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<PeriodStats_Bucket>): PeriodStats_Bucket {
+    return PeriodStats_Bucket.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<PeriodStats_Bucket>, I>>(object: I): PeriodStats_Bucket {
+  fromPartial(object: DeepPartial<PeriodStats_Bucket>): PeriodStats_Bucket {
     const message = createBasePeriodStats_Bucket();
     message.upTo = (object.upTo !== undefined && object.upTo !== null) ? Duration.fromPartial(object.upTo) : undefined;
     message.count = (object.count !== undefined && object.count !== null) ? BigInt(object.count) : 0n;
@@ -1214,10 +1214,10 @@ export const ReapSessionsRequest: MessageFns<ReapSessionsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ReapSessionsRequest>, I>>(base?: I): ReapSessionsRequest {
-    return ReapSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ReapSessionsRequest>): ReapSessionsRequest {
+    return ReapSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ReapSessionsRequest>, I>>(_: I): ReapSessionsRequest {
+  fromPartial(_: DeepPartial<ReapSessionsRequest>): ReapSessionsRequest {
     const message = createBaseReapSessionsRequest();
     return message;
   },
@@ -1282,10 +1282,10 @@ export const ReapSessionsResponse: MessageFns<ReapSessionsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ReapSessionsResponse>, I>>(base?: I): ReapSessionsResponse {
-    return ReapSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ReapSessionsResponse>): ReapSessionsResponse {
+    return ReapSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ReapSessionsResponse>, I>>(object: I): ReapSessionsResponse {
+  fromPartial(object: DeepPartial<ReapSessionsResponse>): ReapSessionsResponse {
     const message = createBaseReapSessionsResponse();
     message.removed = (object.removed !== undefined && object.removed !== null) ? BigInt(object.removed) : 0n;
     message.more = object.more ?? false;
@@ -1371,10 +1371,10 @@ export const IncidentMode: MessageFns<IncidentMode> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<IncidentMode>, I>>(base?: I): IncidentMode {
-    return IncidentMode.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<IncidentMode>): IncidentMode {
+    return IncidentMode.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<IncidentMode>, I>>(object: I): IncidentMode {
+  fromPartial(object: DeepPartial<IncidentMode>): IncidentMode {
     const message = createBaseIncidentMode();
     message.maxStaleness = (object.maxStaleness !== undefined && object.maxStaleness !== null)
       ? Duration.fromPartial(object.maxStaleness)
@@ -1447,10 +1447,10 @@ export const OutcomeCount: MessageFns<OutcomeCount> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<OutcomeCount>, I>>(base?: I): OutcomeCount {
-    return OutcomeCount.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<OutcomeCount>): OutcomeCount {
+    return OutcomeCount.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<OutcomeCount>, I>>(object: I): OutcomeCount {
+  fromPartial(object: DeepPartial<OutcomeCount>): OutcomeCount {
     const message = createBaseOutcomeCount();
     message.outcome = object.outcome ?? 0;
     message.count = (object.count !== undefined && object.count !== null) ? BigInt(object.count) : 0n;
@@ -1569,10 +1569,10 @@ export const ListAuditEventsRequest: MessageFns<ListAuditEventsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ListAuditEventsRequest>, I>>(base?: I): ListAuditEventsRequest {
-    return ListAuditEventsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ListAuditEventsRequest>): ListAuditEventsRequest {
+    return ListAuditEventsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ListAuditEventsRequest>, I>>(object: I): ListAuditEventsRequest {
+  fromPartial(object: DeepPartial<ListAuditEventsRequest>): ListAuditEventsRequest {
     const message = createBaseListAuditEventsRequest();
     message.tenantId = object.tenantId ?? "";
     message.subject = object.subject ?? "";
@@ -1645,10 +1645,10 @@ export const ListAuditEventsResponse: MessageFns<ListAuditEventsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ListAuditEventsResponse>, I>>(base?: I): ListAuditEventsResponse {
-    return ListAuditEventsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ListAuditEventsResponse>): ListAuditEventsResponse {
+    return ListAuditEventsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ListAuditEventsResponse>, I>>(object: I): ListAuditEventsResponse {
+  fromPartial(object: DeepPartial<ListAuditEventsResponse>): ListAuditEventsResponse {
     const message = createBaseListAuditEventsResponse();
     message.events = object.events?.map((e) => AuditEvent.fromPartial(e)) || [];
     message.nextPageToken = object.nextPageToken ?? "";
@@ -1847,10 +1847,10 @@ export const AuditEvent: MessageFns<AuditEvent> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<AuditEvent>, I>>(base?: I): AuditEvent {
-    return AuditEvent.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<AuditEvent>): AuditEvent {
+    return AuditEvent.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<AuditEvent>, I>>(object: I): AuditEvent {
+  fromPartial(object: DeepPartial<AuditEvent>): AuditEvent {
     const message = createBaseAuditEvent();
     message.eventId = object.eventId ?? "";
     message.at = (object.at !== undefined && object.at !== null) ? Timestamp.fromPartial(object.at) : undefined;
@@ -1927,10 +1927,10 @@ export const ListWatchersRequest: MessageFns<ListWatchersRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ListWatchersRequest>, I>>(base?: I): ListWatchersRequest {
-    return ListWatchersRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ListWatchersRequest>): ListWatchersRequest {
+    return ListWatchersRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ListWatchersRequest>, I>>(object: I): ListWatchersRequest {
+  fromPartial(object: DeepPartial<ListWatchersRequest>): ListWatchersRequest {
     const message = createBaseListWatchersRequest();
     message.pageSize = object.pageSize ?? 0;
     message.pageToken = object.pageToken ?? "";
@@ -2005,10 +2005,10 @@ export const ListWatchersResponse: MessageFns<ListWatchersResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ListWatchersResponse>, I>>(base?: I): ListWatchersResponse {
-    return ListWatchersResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ListWatchersResponse>): ListWatchersResponse {
+    return ListWatchersResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ListWatchersResponse>, I>>(object: I): ListWatchersResponse {
+  fromPartial(object: DeepPartial<ListWatchersResponse>): ListWatchersResponse {
     const message = createBaseListWatchersResponse();
     message.watchers = object.watchers?.map((e) => Watcher.fromPartial(e)) || [];
     message.nextPageToken = object.nextPageToken ?? "";
@@ -2178,10 +2178,10 @@ export const Watcher: MessageFns<Watcher> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Watcher>, I>>(base?: I): Watcher {
-    return Watcher.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Watcher>): Watcher {
+    return Watcher.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Watcher>, I>>(object: I): Watcher {
+  fromPartial(object: DeepPartial<Watcher>): Watcher {
     const message = createBaseWatcher();
     message.clientName = object.clientName ?? "";
     message.instanceId = object.instanceId ?? "";
@@ -2344,10 +2344,10 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<FindSessionsRequest>, I>>(base?: I): FindSessionsRequest {
-    return FindSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<FindSessionsRequest>): FindSessionsRequest {
+    return FindSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<FindSessionsRequest>, I>>(object: I): FindSessionsRequest {
+  fromPartial(object: DeepPartial<FindSessionsRequest>): FindSessionsRequest {
     const message = createBaseFindSessionsRequest();
     message.tenantId = object.tenantId ?? "";
     message.clientId = object.clientId ?? "";
@@ -2442,10 +2442,10 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<FindSessionsResponse>, I>>(base?: I): FindSessionsResponse {
-    return FindSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<FindSessionsResponse>): FindSessionsResponse {
+    return FindSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<FindSessionsResponse>, I>>(object: I): FindSessionsResponse {
+  fromPartial(object: DeepPartial<FindSessionsResponse>): FindSessionsResponse {
     const message = createBaseFindSessionsResponse();
     message.sessions = object.sessions?.map((e) => Session.fromPartial(e)) || [];
     message.nextPageToken = object.nextPageToken ?? "";
@@ -2511,10 +2511,10 @@ export const ReencryptSessionsRequest: MessageFns<ReencryptSessionsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ReencryptSessionsRequest>, I>>(base?: I): ReencryptSessionsRequest {
-    return ReencryptSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ReencryptSessionsRequest>): ReencryptSessionsRequest {
+    return ReencryptSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ReencryptSessionsRequest>, I>>(object: I): ReencryptSessionsRequest {
+  fromPartial(object: DeepPartial<ReencryptSessionsRequest>): ReencryptSessionsRequest {
     const message = createBaseReencryptSessionsRequest();
     message.keyId = object.keyId ?? "";
     message.pageToken = object.pageToken ?? "";
@@ -2622,10 +2622,10 @@ export const ReencryptSessionsResponse: MessageFns<ReencryptSessionsResponse> = 
     }
   },
 
-  create<I extends Exact<DeepPartial<ReencryptSessionsResponse>, I>>(base?: I): ReencryptSessionsResponse {
-    return ReencryptSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ReencryptSessionsResponse>): ReencryptSessionsResponse {
+    return ReencryptSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ReencryptSessionsResponse>, I>>(object: I): ReencryptSessionsResponse {
+  fromPartial(object: DeepPartial<ReencryptSessionsResponse>): ReencryptSessionsResponse {
     const message = createBaseReencryptSessionsResponse();
     message.rewritten = object.rewritten ?? 0;
     message.unchanged = object.unchanged ?? 0;
@@ -2748,10 +2748,10 @@ export const BatchRevokeSessionsRequest: MessageFns<BatchRevokeSessionsRequest> 
     }
   },
 
-  create<I extends Exact<DeepPartial<BatchRevokeSessionsRequest>, I>>(base?: I): BatchRevokeSessionsRequest {
-    return BatchRevokeSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<BatchRevokeSessionsRequest>): BatchRevokeSessionsRequest {
+    return BatchRevokeSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<BatchRevokeSessionsRequest>, I>>(object: I): BatchRevokeSessionsRequest {
+  fromPartial(object: DeepPartial<BatchRevokeSessionsRequest>): BatchRevokeSessionsRequest {
     const message = createBaseBatchRevokeSessionsRequest();
     message.sessionIds = object.sessionIds?.map((e) => e) || [];
     message.tenantId = object.tenantId ?? "";
@@ -2864,10 +2864,10 @@ export const BatchRevokeSessionsResponse: MessageFns<BatchRevokeSessionsResponse
     }
   },
 
-  create<I extends Exact<DeepPartial<BatchRevokeSessionsResponse>, I>>(base?: I): BatchRevokeSessionsResponse {
-    return BatchRevokeSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<BatchRevokeSessionsResponse>): BatchRevokeSessionsResponse {
+    return BatchRevokeSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<BatchRevokeSessionsResponse>, I>>(object: I): BatchRevokeSessionsResponse {
+  fromPartial(object: DeepPartial<BatchRevokeSessionsResponse>): BatchRevokeSessionsResponse {
     const message = createBaseBatchRevokeSessionsResponse();
     message.revoked = object.revoked ?? 0;
     message.alreadyRevoked = object.alreadyRevoked ?? 0;
@@ -2981,10 +2981,10 @@ export const RevokeAllSessionsRequest: MessageFns<RevokeAllSessionsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeAllSessionsRequest>, I>>(base?: I): RevokeAllSessionsRequest {
-    return RevokeAllSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeAllSessionsRequest>): RevokeAllSessionsRequest {
+    return RevokeAllSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeAllSessionsRequest>, I>>(object: I): RevokeAllSessionsRequest {
+  fromPartial(object: DeepPartial<RevokeAllSessionsRequest>): RevokeAllSessionsRequest {
     const message = createBaseRevokeAllSessionsRequest();
     message.confirm = object.confirm ?? "";
     message.reason = object.reason ?? 0;
@@ -3063,10 +3063,10 @@ export const RevokeAllSessionsResponse: MessageFns<RevokeAllSessionsResponse> = 
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeAllSessionsResponse>, I>>(base?: I): RevokeAllSessionsResponse {
-    return RevokeAllSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeAllSessionsResponse>): RevokeAllSessionsResponse {
+    return RevokeAllSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeAllSessionsResponse>, I>>(object: I): RevokeAllSessionsResponse {
+  fromPartial(object: DeepPartial<RevokeAllSessionsResponse>): RevokeAllSessionsResponse {
     const message = createBaseRevokeAllSessionsResponse();
     message.revisions = object.revisions?.map((e) => Revision.fromPartial(e)) || [];
     message.achieved = object.achieved ?? 0;
@@ -3155,10 +3155,10 @@ export const SetIncidentModeRequest: MessageFns<SetIncidentModeRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SetIncidentModeRequest>, I>>(base?: I): SetIncidentModeRequest {
-    return SetIncidentModeRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SetIncidentModeRequest>): SetIncidentModeRequest {
+    return SetIncidentModeRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SetIncidentModeRequest>, I>>(object: I): SetIncidentModeRequest {
+  fromPartial(object: DeepPartial<SetIncidentModeRequest>): SetIncidentModeRequest {
     const message = createBaseSetIncidentModeRequest();
     message.maxStaleness = (object.maxStaleness !== undefined && object.maxStaleness !== null)
       ? Duration.fromPartial(object.maxStaleness)
@@ -3228,10 +3228,10 @@ export const SetIncidentModeResponse: MessageFns<SetIncidentModeResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SetIncidentModeResponse>, I>>(base?: I): SetIncidentModeResponse {
-    return SetIncidentModeResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SetIncidentModeResponse>): SetIncidentModeResponse {
+    return SetIncidentModeResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SetIncidentModeResponse>, I>>(object: I): SetIncidentModeResponse {
+  fromPartial(object: DeepPartial<SetIncidentModeResponse>): SetIncidentModeResponse {
     const message = createBaseSetIncidentModeResponse();
     message.endsAt = (object.endsAt !== undefined && object.endsAt !== null)
       ? Timestamp.fromPartial(object.endsAt)
@@ -3546,13 +3546,9 @@ type DeepPartial<T> = T extends bigint ? string | number | bigint
   : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
   : Partial<T>;
 
-type KeysOfUnion<T> = T extends T ? keyof T : never;
-type Exact<P, I extends P> = P extends Builtin ? P
-  : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
-  fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
+  create(base?: DeepPartial<T>): T;
+  fromPartial(object: DeepPartial<T>): T;
 }

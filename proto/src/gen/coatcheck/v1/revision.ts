@@ -121,10 +121,10 @@ export const Revision: MessageFns<Revision> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Revision>, I>>(base?: I): Revision {
-    return Revision.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Revision>): Revision {
+    return Revision.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Revision>, I>>(object: I): Revision {
+  fromPartial(object: DeepPartial<Revision>): Revision {
     const message = createBaseRevision();
     message.partition = object.partition ?? 0;
     message.generation = (object.generation !== undefined && object.generation !== null)
@@ -191,10 +191,10 @@ export const Range: MessageFns<Range> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Range>, I>>(base?: I): Range {
-    return Range.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Range>): Range {
+    return Range.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Range>, I>>(object: I): Range {
+  fromPartial(object: DeepPartial<Range>): Range {
     const message = createBaseRange();
     message.fromExclusive = (object.fromExclusive !== undefined && object.fromExclusive !== null)
       ? Revision.fromPartial(object.fromExclusive)
@@ -215,13 +215,9 @@ type DeepPartial<T> = T extends bigint ? string | number | bigint
   : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
   : Partial<T>;
 
-type KeysOfUnion<T> = T extends T ? keyof T : never;
-type Exact<P, I extends P> = P extends Builtin ? P
-  : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
-  fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
+  create(base?: DeepPartial<T>): T;
+  fromPartial(object: DeepPartial<T>): T;
 }

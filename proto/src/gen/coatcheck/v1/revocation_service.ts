@@ -398,10 +398,10 @@ export const WatchRevocationsRequest: MessageFns<WatchRevocationsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<WatchRevocationsRequest>, I>>(base?: I): WatchRevocationsRequest {
-    return WatchRevocationsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<WatchRevocationsRequest>): WatchRevocationsRequest {
+    return WatchRevocationsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<WatchRevocationsRequest>, I>>(object: I): WatchRevocationsRequest {
+  fromPartial(object: DeepPartial<WatchRevocationsRequest>): WatchRevocationsRequest {
     const message = createBaseWatchRevocationsRequest();
     message.position = object.position?.map((e) => Revision.fromPartial(e)) || [];
     message.tenantIds = object.tenantIds?.map((e) => e) || [];
@@ -504,10 +504,10 @@ export const WatchRevocationsResponse: MessageFns<WatchRevocationsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<WatchRevocationsResponse>, I>>(base?: I): WatchRevocationsResponse {
-    return WatchRevocationsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<WatchRevocationsResponse>): WatchRevocationsResponse {
+    return WatchRevocationsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<WatchRevocationsResponse>, I>>(object: I): WatchRevocationsResponse {
+  fromPartial(object: DeepPartial<WatchRevocationsResponse>): WatchRevocationsResponse {
     const message = createBaseWatchRevocationsResponse();
     switch (object.body?.$case) {
       case "opened": {
@@ -623,10 +623,10 @@ export const Opened: MessageFns<Opened> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Opened>, I>>(base?: I): Opened {
-    return Opened.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Opened>): Opened {
+    return Opened.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Opened>, I>>(object: I): Opened {
+  fromPartial(object: DeepPartial<Opened>): Opened {
     const message = createBaseOpened();
     message.position = object.position?.map((e) => Revision.fromPartial(e)) || [];
     message.deploymentId = object.deploymentId ?? "";
@@ -696,10 +696,10 @@ export const Coverage: MessageFns<Coverage> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Coverage>, I>>(base?: I): Coverage {
-    return Coverage.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Coverage>): Coverage {
+    return Coverage.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Coverage>, I>>(object: I): Coverage {
+  fromPartial(object: DeepPartial<Coverage>): Coverage {
     const message = createBaseCoverage();
     message.everyTenant = object.everyTenant ?? false;
     message.tenantIds = object.tenantIds?.map((e) => e) || [];
@@ -763,10 +763,10 @@ export const RevocationBatch: MessageFns<RevocationBatch> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RevocationBatch>, I>>(base?: I): RevocationBatch {
-    return RevocationBatch.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevocationBatch>): RevocationBatch {
+    return RevocationBatch.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevocationBatch>, I>>(object: I): RevocationBatch {
+  fromPartial(object: DeepPartial<RevocationBatch>): RevocationBatch {
     const message = createBaseRevocationBatch();
     message.ranges = object.ranges?.map((e) => Range.fromPartial(e)) || [];
     message.events = object.events?.map((e) => RevocationEvent.fromPartial(e)) || [];
@@ -819,10 +819,10 @@ export const Progress: MessageFns<Progress> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Progress>, I>>(base?: I): Progress {
-    return Progress.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Progress>): Progress {
+    return Progress.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Progress>, I>>(object: I): Progress {
+  fromPartial(object: DeepPartial<Progress>): Progress {
     const message = createBaseProgress();
     message.ranges = object.ranges?.map((e) => Range.fromPartial(e)) || [];
     return message;
@@ -885,10 +885,10 @@ export const Reset: MessageFns<Reset> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Reset>, I>>(base?: I): Reset {
-    return Reset.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Reset>): Reset {
+    return Reset.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Reset>, I>>(object: I): Reset {
+  fromPartial(object: DeepPartial<Reset>): Reset {
     const message = createBaseReset();
     message.at = object.at?.map((e) => Revision.fromPartial(e)) || [];
     message.reason = object.reason ?? 0;
@@ -941,10 +941,10 @@ export const Goaway: MessageFns<Goaway> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Goaway>, I>>(base?: I): Goaway {
-    return Goaway.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Goaway>): Goaway {
+    return Goaway.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Goaway>, I>>(object: I): Goaway {
+  fromPartial(object: DeepPartial<Goaway>): Goaway {
     const message = createBaseGoaway();
     message.reconnectWithin = (object.reconnectWithin !== undefined && object.reconnectWithin !== null)
       ? Duration.fromPartial(object.reconnectWithin)
@@ -1143,10 +1143,10 @@ export const RevocationEvent: MessageFns<RevocationEvent> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RevocationEvent>, I>>(base?: I): RevocationEvent {
-    return RevocationEvent.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevocationEvent>): RevocationEvent {
+    return RevocationEvent.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevocationEvent>, I>>(object: I): RevocationEvent {
+  fromPartial(object: DeepPartial<RevocationEvent>): RevocationEvent {
     const message = createBaseRevocationEvent();
     message.revision = (object.revision !== undefined && object.revision !== null)
       ? Revision.fromPartial(object.revision)
@@ -1238,10 +1238,10 @@ export const SessionTarget: MessageFns<SessionTarget> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SessionTarget>, I>>(base?: I): SessionTarget {
-    return SessionTarget.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SessionTarget>): SessionTarget {
+    return SessionTarget.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SessionTarget>, I>>(object: I): SessionTarget {
+  fromPartial(object: DeepPartial<SessionTarget>): SessionTarget {
     const message = createBaseSessionTarget();
     message.sessionId = object.sessionId ?? "";
     return message;
@@ -1304,10 +1304,10 @@ export const SubjectTarget: MessageFns<SubjectTarget> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SubjectTarget>, I>>(base?: I): SubjectTarget {
-    return SubjectTarget.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SubjectTarget>): SubjectTarget {
+    return SubjectTarget.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SubjectTarget>, I>>(object: I): SubjectTarget {
+  fromPartial(object: DeepPartial<SubjectTarget>): SubjectTarget {
     const message = createBaseSubjectTarget();
     message.subject = object.subject ?? "";
     message.except = object.except?.map((e) => e) || [];
@@ -1371,10 +1371,10 @@ export const TenantTarget: MessageFns<TenantTarget> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<TenantTarget>, I>>(base?: I): TenantTarget {
-    return TenantTarget.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<TenantTarget>): TenantTarget {
+    return TenantTarget.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<TenantTarget>, I>>(object: I): TenantTarget {
+  fromPartial(object: DeepPartial<TenantTarget>): TenantTarget {
     const message = createBaseTenantTarget();
     message.clientId = object.clientId ?? "";
     message.createdBefore = (object.createdBefore !== undefined && object.createdBefore !== null)
@@ -1418,10 +1418,10 @@ export const AllTarget: MessageFns<AllTarget> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<AllTarget>, I>>(base?: I): AllTarget {
-    return AllTarget.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<AllTarget>): AllTarget {
+    return AllTarget.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<AllTarget>, I>>(_: I): AllTarget {
+  fromPartial(_: DeepPartial<AllTarget>): AllTarget {
     const message = createBaseAllTarget();
     return message;
   },
@@ -1561,10 +1561,10 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SyncRevocationsRequest>, I>>(base?: I): SyncRevocationsRequest {
-    return SyncRevocationsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SyncRevocationsRequest>): SyncRevocationsRequest {
+    return SyncRevocationsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SyncRevocationsRequest>, I>>(object: I): SyncRevocationsRequest {
+  fromPartial(object: DeepPartial<SyncRevocationsRequest>): SyncRevocationsRequest {
     const message = createBaseSyncRevocationsRequest();
     message.position = object.position?.map((e) => Revision.fromPartial(e)) || [];
     message.tenantIds = object.tenantIds?.map((e) => e) || [];
@@ -1699,10 +1699,10 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SyncRevocationsResponse>, I>>(base?: I): SyncRevocationsResponse {
-    return SyncRevocationsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SyncRevocationsResponse>): SyncRevocationsResponse {
+    return SyncRevocationsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SyncRevocationsResponse>, I>>(object: I): SyncRevocationsResponse {
+  fromPartial(object: DeepPartial<SyncRevocationsResponse>): SyncRevocationsResponse {
     const message = createBaseSyncRevocationsResponse();
     message.ranges = object.ranges?.map((e) => Range.fromPartial(e)) || [];
     message.events = object.events?.map((e) => RevocationEvent.fromPartial(e)) || [];
@@ -1829,13 +1829,9 @@ type DeepPartial<T> = T extends bigint ? string | number | bigint
   : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
   : Partial<T>;
 
-type KeysOfUnion<T> = T extends T ? keyof T : never;
-type Exact<P, I extends P> = P extends Builtin ? P
-  : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
-  fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
+  create(base?: DeepPartial<T>): T;
+  fromPartial(object: DeepPartial<T>): T;
 }

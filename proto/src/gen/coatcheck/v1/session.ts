@@ -640,10 +640,10 @@ export const Session: MessageFns<Session> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Session>, I>>(base?: I): Session {
-    return Session.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Session>): Session {
+    return Session.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Session>, I>>(object: I): Session {
+  fromPartial(object: DeepPartial<Session>): Session {
     const message = createBaseSession();
     message.sessionId = object.sessionId ?? "";
     message.tenantId = object.tenantId ?? "";
@@ -753,10 +753,10 @@ export const Session_AttributesEntry: MessageFns<Session_AttributesEntry> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Session_AttributesEntry>, I>>(base?: I): Session_AttributesEntry {
-    return Session_AttributesEntry.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Session_AttributesEntry>): Session_AttributesEntry {
+    return Session_AttributesEntry.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Session_AttributesEntry>, I>>(object: I): Session_AttributesEntry {
+  fromPartial(object: DeepPartial<Session_AttributesEntry>): Session_AttributesEntry {
     const message = createBaseSession_AttributesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
@@ -842,10 +842,10 @@ export const Device: MessageFns<Device> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Device>, I>>(base?: I): Device {
-    return Device.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Device>): Device {
+    return Device.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Device>, I>>(object: I): Device {
+  fromPartial(object: DeepPartial<Device>): Device {
     const message = createBaseDevice();
     message.id = object.id ?? "";
     message.name = object.name ?? "";
@@ -944,10 +944,10 @@ export const BindingPolicy: MessageFns<BindingPolicy> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<BindingPolicy>, I>>(base?: I): BindingPolicy {
-    return BindingPolicy.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<BindingPolicy>): BindingPolicy {
+    return BindingPolicy.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<BindingPolicy>, I>>(object: I): BindingPolicy {
+  fromPartial(object: DeepPartial<BindingPolicy>): BindingPolicy {
     const message = createBaseBindingPolicy();
     message.ipAddress = object.ipAddress ?? 0;
     message.userAgent = object.userAgent ?? 0;
@@ -1036,10 +1036,10 @@ export const SessionEnd: MessageFns<SessionEnd> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SessionEnd>, I>>(base?: I): SessionEnd {
-    return SessionEnd.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SessionEnd>): SessionEnd {
+    return SessionEnd.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SessionEnd>, I>>(object: I): SessionEnd {
+  fromPartial(object: DeepPartial<SessionEnd>): SessionEnd {
     const message = createBaseSessionEnd();
     message.reason = object.reason ?? 0;
     message.at = (object.at !== undefined && object.at !== null) ? Timestamp.fromPartial(object.at) : undefined;
@@ -1058,13 +1058,9 @@ type DeepPartial<T> = T extends bigint ? string | number | bigint
   : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
   : Partial<T>;
 
-type KeysOfUnion<T> = T extends T ? keyof T : never;
-type Exact<P, I extends P> = P extends Builtin ? P
-  : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
-  fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
+  create(base?: DeepPartial<T>): T;
+  fromPartial(object: DeepPartial<T>): T;
 }

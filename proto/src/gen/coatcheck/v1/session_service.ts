@@ -1235,10 +1235,10 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<CreateSessionRequest>, I>>(base?: I): CreateSessionRequest {
-    return CreateSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<CreateSessionRequest>): CreateSessionRequest {
+    return CreateSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<CreateSessionRequest>, I>>(object: I): CreateSessionRequest {
+  fromPartial(object: DeepPartial<CreateSessionRequest>): CreateSessionRequest {
     const message = createBaseCreateSessionRequest();
     message.tenantId = object.tenantId ?? "";
     message.subject = object.subject ?? "";
@@ -1328,14 +1328,10 @@ export const CreateSessionRequest_AttributesEntry: MessageFns<CreateSessionReque
     }
   },
 
-  create<I extends Exact<DeepPartial<CreateSessionRequest_AttributesEntry>, I>>(
-    base?: I,
-  ): CreateSessionRequest_AttributesEntry {
-    return CreateSessionRequest_AttributesEntry.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<CreateSessionRequest_AttributesEntry>): CreateSessionRequest_AttributesEntry {
+    return CreateSessionRequest_AttributesEntry.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<CreateSessionRequest_AttributesEntry>, I>>(
-    object: I,
-  ): CreateSessionRequest_AttributesEntry {
+  fromPartial(object: DeepPartial<CreateSessionRequest_AttributesEntry>): CreateSessionRequest_AttributesEntry {
     const message = createBaseCreateSessionRequest_AttributesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
@@ -1410,10 +1406,10 @@ export const SessionLifetime: MessageFns<SessionLifetime> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SessionLifetime>, I>>(base?: I): SessionLifetime {
-    return SessionLifetime.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SessionLifetime>): SessionLifetime {
+    return SessionLifetime.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SessionLifetime>, I>>(object: I): SessionLifetime {
+  fromPartial(object: DeepPartial<SessionLifetime>): SessionLifetime {
     const message = createBaseSessionLifetime();
     message.idleTimeout = (object.idleTimeout !== undefined && object.idleTimeout !== null)
       ? Duration.fromPartial(object.idleTimeout)
@@ -1517,10 +1513,10 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<CreateSessionResponse>, I>>(base?: I): CreateSessionResponse {
-    return CreateSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<CreateSessionResponse>): CreateSessionResponse {
+    return CreateSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<CreateSessionResponse>, I>>(object: I): CreateSessionResponse {
+  fromPartial(object: DeepPartial<CreateSessionResponse>): CreateSessionResponse {
     const message = createBaseCreateSessionResponse();
     message.session = (object.session !== undefined && object.session !== null)
       ? Session.fromPartial(object.session)
@@ -1602,10 +1598,10 @@ export const Binding: MessageFns<Binding> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Binding>, I>>(base?: I): Binding {
-    return Binding.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Binding>): Binding {
+    return Binding.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Binding>, I>>(object: I): Binding {
+  fromPartial(object: DeepPartial<Binding>): Binding {
     const message = createBaseBinding();
     message.ipAddress = object.ipAddress ?? "";
     message.userAgent = object.userAgent ?? "";
@@ -1681,10 +1677,10 @@ export const Requirements: MessageFns<Requirements> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<Requirements>, I>>(base?: I): Requirements {
-    return Requirements.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<Requirements>): Requirements {
+    return Requirements.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<Requirements>, I>>(object: I): Requirements {
+  fromPartial(object: DeepPartial<Requirements>): Requirements {
     const message = createBaseRequirements();
     message.minAal = object.minAal ?? 0;
     message.maxAuthAge = (object.maxAuthAge !== undefined && object.maxAuthAge !== null)
@@ -1751,10 +1747,10 @@ export const FollowedSession: MessageFns<FollowedSession> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<FollowedSession>, I>>(base?: I): FollowedSession {
-    return FollowedSession.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<FollowedSession>): FollowedSession {
+    return FollowedSession.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<FollowedSession>, I>>(object: I): FollowedSession {
+  fromPartial(object: DeepPartial<FollowedSession>): FollowedSession {
     const message = createBaseFollowedSession();
     message.sessionId = object.sessionId ?? "";
     message.tokenFamily = (object.tokenFamily !== undefined && object.tokenFamily !== null)
@@ -1809,10 +1805,10 @@ export const AnyTenant: MessageFns<AnyTenant> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<AnyTenant>, I>>(base?: I): AnyTenant {
-    return AnyTenant.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<AnyTenant>): AnyTenant {
+    return AnyTenant.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<AnyTenant>, I>>(object: I): AnyTenant {
+  fromPartial(object: DeepPartial<AnyTenant>): AnyTenant {
     const message = createBaseAnyTenant();
     message.tenantIds = object.tenantIds?.map((e) => e) || [];
     return message;
@@ -1962,10 +1958,10 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ValidateSessionRequest>, I>>(base?: I): ValidateSessionRequest {
-    return ValidateSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ValidateSessionRequest>): ValidateSessionRequest {
+    return ValidateSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ValidateSessionRequest>, I>>(object: I): ValidateSessionRequest {
+  fromPartial(object: DeepPartial<ValidateSessionRequest>): ValidateSessionRequest {
     const message = createBaseValidateSessionRequest();
     message.tenantId = object.tenantId ?? "";
     message.token = object.token ?? "";
@@ -2181,10 +2177,10 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ValidateSessionResponse>, I>>(base?: I): ValidateSessionResponse {
-    return ValidateSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ValidateSessionResponse>): ValidateSessionResponse {
+    return ValidateSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ValidateSessionResponse>, I>>(object: I): ValidateSessionResponse {
+  fromPartial(object: DeepPartial<ValidateSessionResponse>): ValidateSessionResponse {
     const message = createBaseValidateSessionResponse();
     message.outcome = object.outcome ?? 0;
     message.session = (object.session !== undefined && object.session !== null)
@@ -2264,10 +2260,10 @@ export const BatchValidateSessionsRequest: MessageFns<BatchValidateSessionsReque
     }
   },
 
-  create<I extends Exact<DeepPartial<BatchValidateSessionsRequest>, I>>(base?: I): BatchValidateSessionsRequest {
-    return BatchValidateSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<BatchValidateSessionsRequest>): BatchValidateSessionsRequest {
+    return BatchValidateSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<BatchValidateSessionsRequest>, I>>(object: I): BatchValidateSessionsRequest {
+  fromPartial(object: DeepPartial<BatchValidateSessionsRequest>): BatchValidateSessionsRequest {
     const message = createBaseBatchValidateSessionsRequest();
     message.items = object.items?.map((e) => ValidateSessionRequest.fromPartial(e)) || [];
     return message;
@@ -2319,12 +2315,10 @@ export const BatchValidateSessionsResponse: MessageFns<BatchValidateSessionsResp
     }
   },
 
-  create<I extends Exact<DeepPartial<BatchValidateSessionsResponse>, I>>(base?: I): BatchValidateSessionsResponse {
-    return BatchValidateSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<BatchValidateSessionsResponse>): BatchValidateSessionsResponse {
+    return BatchValidateSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<BatchValidateSessionsResponse>, I>>(
-    object: I,
-  ): BatchValidateSessionsResponse {
+  fromPartial(object: DeepPartial<BatchValidateSessionsResponse>): BatchValidateSessionsResponse {
     const message = createBaseBatchValidateSessionsResponse();
     message.items = object.items?.map((e) => BatchValidateSessionsResponse_Item.fromPartial(e)) || [];
     return message;
@@ -2389,14 +2383,10 @@ export const BatchValidateSessionsResponse_Item: MessageFns<BatchValidateSession
     }
   },
 
-  create<I extends Exact<DeepPartial<BatchValidateSessionsResponse_Item>, I>>(
-    base?: I,
-  ): BatchValidateSessionsResponse_Item {
-    return BatchValidateSessionsResponse_Item.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<BatchValidateSessionsResponse_Item>): BatchValidateSessionsResponse_Item {
+    return BatchValidateSessionsResponse_Item.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<BatchValidateSessionsResponse_Item>, I>>(
-    object: I,
-  ): BatchValidateSessionsResponse_Item {
+  fromPartial(object: DeepPartial<BatchValidateSessionsResponse_Item>): BatchValidateSessionsResponse_Item {
     const message = createBaseBatchValidateSessionsResponse_Item();
     switch (object.result?.$case) {
       case "response": {
@@ -2461,10 +2451,10 @@ export const TouchSessionsRequest: MessageFns<TouchSessionsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<TouchSessionsRequest>, I>>(base?: I): TouchSessionsRequest {
-    return TouchSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<TouchSessionsRequest>): TouchSessionsRequest {
+    return TouchSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<TouchSessionsRequest>, I>>(object: I): TouchSessionsRequest {
+  fromPartial(object: DeepPartial<TouchSessionsRequest>): TouchSessionsRequest {
     const message = createBaseTouchSessionsRequest();
     message.items = object.items?.map((e) => TouchSessionsRequest_Item.fromPartial(e)) || [];
     return message;
@@ -2549,10 +2539,10 @@ export const TouchSessionsRequest_Item: MessageFns<TouchSessionsRequest_Item> = 
     }
   },
 
-  create<I extends Exact<DeepPartial<TouchSessionsRequest_Item>, I>>(base?: I): TouchSessionsRequest_Item {
-    return TouchSessionsRequest_Item.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<TouchSessionsRequest_Item>): TouchSessionsRequest_Item {
+    return TouchSessionsRequest_Item.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<TouchSessionsRequest_Item>, I>>(object: I): TouchSessionsRequest_Item {
+  fromPartial(object: DeepPartial<TouchSessionsRequest_Item>): TouchSessionsRequest_Item {
     const message = createBaseTouchSessionsRequest_Item();
     message.sessionId = object.sessionId ?? "";
     message.tokenSha256 = object.tokenSha256 ?? Buffer.alloc(0);
@@ -2623,10 +2613,10 @@ export const TouchSessionsResponse: MessageFns<TouchSessionsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<TouchSessionsResponse>, I>>(base?: I): TouchSessionsResponse {
-    return TouchSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<TouchSessionsResponse>): TouchSessionsResponse {
+    return TouchSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<TouchSessionsResponse>, I>>(object: I): TouchSessionsResponse {
+  fromPartial(object: DeepPartial<TouchSessionsResponse>): TouchSessionsResponse {
     const message = createBaseTouchSessionsResponse();
     message.outcomes = object.outcomes?.map((e) => e) || [];
     return message;
@@ -2711,10 +2701,10 @@ export const ReportRefusalsRequest: MessageFns<ReportRefusalsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ReportRefusalsRequest>, I>>(base?: I): ReportRefusalsRequest {
-    return ReportRefusalsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ReportRefusalsRequest>): ReportRefusalsRequest {
+    return ReportRefusalsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ReportRefusalsRequest>, I>>(object: I): ReportRefusalsRequest {
+  fromPartial(object: DeepPartial<ReportRefusalsRequest>): ReportRefusalsRequest {
     const message = createBaseReportRefusalsRequest();
     message.tenantId = object.tenantId ?? "";
     message.items = object.items?.map((e) => ReportRefusalsRequest_Item.fromPartial(e)) || [];
@@ -2802,10 +2792,10 @@ export const ReportRefusalsRequest_Item: MessageFns<ReportRefusalsRequest_Item> 
     }
   },
 
-  create<I extends Exact<DeepPartial<ReportRefusalsRequest_Item>, I>>(base?: I): ReportRefusalsRequest_Item {
-    return ReportRefusalsRequest_Item.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ReportRefusalsRequest_Item>): ReportRefusalsRequest_Item {
+    return ReportRefusalsRequest_Item.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ReportRefusalsRequest_Item>, I>>(object: I): ReportRefusalsRequest_Item {
+  fromPartial(object: DeepPartial<ReportRefusalsRequest_Item>): ReportRefusalsRequest_Item {
     const message = createBaseReportRefusalsRequest_Item();
     message.sessionId = object.sessionId ?? "";
     message.outcome = object.outcome ?? 0;
@@ -2871,14 +2861,10 @@ export const ReportRefusalsRequest_OutcomeCount: MessageFns<ReportRefusalsReques
     }
   },
 
-  create<I extends Exact<DeepPartial<ReportRefusalsRequest_OutcomeCount>, I>>(
-    base?: I,
-  ): ReportRefusalsRequest_OutcomeCount {
-    return ReportRefusalsRequest_OutcomeCount.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ReportRefusalsRequest_OutcomeCount>): ReportRefusalsRequest_OutcomeCount {
+    return ReportRefusalsRequest_OutcomeCount.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ReportRefusalsRequest_OutcomeCount>, I>>(
-    object: I,
-  ): ReportRefusalsRequest_OutcomeCount {
+  fromPartial(object: DeepPartial<ReportRefusalsRequest_OutcomeCount>): ReportRefusalsRequest_OutcomeCount {
     const message = createBaseReportRefusalsRequest_OutcomeCount();
     message.outcome = object.outcome ?? 0;
     message.count = object.count ?? 0;
@@ -2920,10 +2906,10 @@ export const ReportRefusalsResponse: MessageFns<ReportRefusalsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ReportRefusalsResponse>, I>>(base?: I): ReportRefusalsResponse {
-    return ReportRefusalsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ReportRefusalsResponse>): ReportRefusalsResponse {
+    return ReportRefusalsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ReportRefusalsResponse>, I>>(_: I): ReportRefusalsResponse {
+  fromPartial(_: DeepPartial<ReportRefusalsResponse>): ReportRefusalsResponse {
     const message = createBaseReportRefusalsResponse();
     return message;
   },
@@ -3036,10 +3022,10 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<GetSessionRequest>, I>>(base?: I): GetSessionRequest {
-    return GetSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<GetSessionRequest>): GetSessionRequest {
+    return GetSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<GetSessionRequest>, I>>(object: I): GetSessionRequest {
+  fromPartial(object: DeepPartial<GetSessionRequest>): GetSessionRequest {
     const message = createBaseGetSessionRequest();
     message.sessionId = object.sessionId ?? "";
     message.tenantId = object.tenantId ?? "";
@@ -3118,10 +3104,10 @@ export const GetSessionResponse: MessageFns<GetSessionResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<GetSessionResponse>, I>>(base?: I): GetSessionResponse {
-    return GetSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<GetSessionResponse>): GetSessionResponse {
+    return GetSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<GetSessionResponse>, I>>(object: I): GetSessionResponse {
+  fromPartial(object: DeepPartial<GetSessionResponse>): GetSessionResponse {
     const message = createBaseGetSessionResponse();
     message.session = (object.session !== undefined && object.session !== null)
       ? Session.fromPartial(object.session)
@@ -3195,10 +3181,10 @@ export const SessionUsage: MessageFns<SessionUsage> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<SessionUsage>, I>>(base?: I): SessionUsage {
-    return SessionUsage.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<SessionUsage>): SessionUsage {
+    return SessionUsage.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<SessionUsage>, I>>(object: I): SessionUsage {
+  fromPartial(object: DeepPartial<SessionUsage>): SessionUsage {
     const message = createBaseSessionUsage();
     message.age = (object.age !== undefined && object.age !== null) ? Duration.fromPartial(object.age) : undefined;
     message.recordedUses = (object.recordedUses !== undefined && object.recordedUses !== null)
@@ -3253,10 +3239,10 @@ export const AttributeHistory: MessageFns<AttributeHistory> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<AttributeHistory>, I>>(base?: I): AttributeHistory {
-    return AttributeHistory.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<AttributeHistory>): AttributeHistory {
+    return AttributeHistory.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<AttributeHistory>, I>>(object: I): AttributeHistory {
+  fromPartial(object: DeepPartial<AttributeHistory>): AttributeHistory {
     const message = createBaseAttributeHistory();
     message.entries = object.entries?.map((e) => AttributeHistory_Entry.fromPartial(e)) || [];
     return message;
@@ -3336,10 +3322,10 @@ export const AttributeHistory_Entry: MessageFns<AttributeHistory_Entry> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<AttributeHistory_Entry>, I>>(base?: I): AttributeHistory_Entry {
-    return AttributeHistory_Entry.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<AttributeHistory_Entry>): AttributeHistory_Entry {
+    return AttributeHistory_Entry.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<AttributeHistory_Entry>, I>>(object: I): AttributeHistory_Entry {
+  fromPartial(object: DeepPartial<AttributeHistory_Entry>): AttributeHistory_Entry {
     const message = createBaseAttributeHistory_Entry();
     message.version = (object.version !== undefined && object.version !== null) ? BigInt(object.version) : 0n;
     message.updatedAt = (object.updatedAt !== undefined && object.updatedAt !== null)
@@ -3414,14 +3400,10 @@ export const AttributeHistory_Entry_AttributesEntry: MessageFns<AttributeHistory
     }
   },
 
-  create<I extends Exact<DeepPartial<AttributeHistory_Entry_AttributesEntry>, I>>(
-    base?: I,
-  ): AttributeHistory_Entry_AttributesEntry {
-    return AttributeHistory_Entry_AttributesEntry.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<AttributeHistory_Entry_AttributesEntry>): AttributeHistory_Entry_AttributesEntry {
+    return AttributeHistory_Entry_AttributesEntry.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<AttributeHistory_Entry_AttributesEntry>, I>>(
-    object: I,
-  ): AttributeHistory_Entry_AttributesEntry {
+  fromPartial(object: DeepPartial<AttributeHistory_Entry_AttributesEntry>): AttributeHistory_Entry_AttributesEntry {
     const message = createBaseAttributeHistory_Entry_AttributesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
@@ -3518,10 +3500,10 @@ export const ListSessionsRequest: MessageFns<ListSessionsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ListSessionsRequest>, I>>(base?: I): ListSessionsRequest {
-    return ListSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ListSessionsRequest>): ListSessionsRequest {
+    return ListSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ListSessionsRequest>, I>>(object: I): ListSessionsRequest {
+  fromPartial(object: DeepPartial<ListSessionsRequest>): ListSessionsRequest {
     const message = createBaseListSessionsRequest();
     message.tenantId = object.tenantId ?? "";
     message.subject = object.subject ?? "";
@@ -3588,10 +3570,10 @@ export const ListSessionsResponse: MessageFns<ListSessionsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ListSessionsResponse>, I>>(base?: I): ListSessionsResponse {
-    return ListSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ListSessionsResponse>): ListSessionsResponse {
+    return ListSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ListSessionsResponse>, I>>(object: I): ListSessionsResponse {
+  fromPartial(object: DeepPartial<ListSessionsResponse>): ListSessionsResponse {
     const message = createBaseListSessionsResponse();
     message.sessions = object.sessions?.map((e) => Session.fromPartial(e)) || [];
     message.nextPageToken = object.nextPageToken ?? "";
@@ -3748,10 +3730,10 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<UpdateSessionRequest>, I>>(base?: I): UpdateSessionRequest {
-    return UpdateSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<UpdateSessionRequest>): UpdateSessionRequest {
+    return UpdateSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<UpdateSessionRequest>, I>>(object: I): UpdateSessionRequest {
+  fromPartial(object: DeepPartial<UpdateSessionRequest>): UpdateSessionRequest {
     const message = createBaseUpdateSessionRequest();
     message.sessionId = object.sessionId ?? "";
     message.set = (() => {
@@ -3832,12 +3814,10 @@ export const UpdateSessionRequest_SetEntry: MessageFns<UpdateSessionRequest_SetE
     }
   },
 
-  create<I extends Exact<DeepPartial<UpdateSessionRequest_SetEntry>, I>>(base?: I): UpdateSessionRequest_SetEntry {
-    return UpdateSessionRequest_SetEntry.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<UpdateSessionRequest_SetEntry>): UpdateSessionRequest_SetEntry {
+    return UpdateSessionRequest_SetEntry.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<UpdateSessionRequest_SetEntry>, I>>(
-    object: I,
-  ): UpdateSessionRequest_SetEntry {
+  fromPartial(object: DeepPartial<UpdateSessionRequest_SetEntry>): UpdateSessionRequest_SetEntry {
     const message = createBaseUpdateSessionRequest_SetEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
@@ -3901,10 +3881,10 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<UpdateSessionResponse>, I>>(base?: I): UpdateSessionResponse {
-    return UpdateSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<UpdateSessionResponse>): UpdateSessionResponse {
+    return UpdateSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<UpdateSessionResponse>, I>>(object: I): UpdateSessionResponse {
+  fromPartial(object: DeepPartial<UpdateSessionResponse>): UpdateSessionResponse {
     const message = createBaseUpdateSessionResponse();
     message.session = (object.session !== undefined && object.session !== null)
       ? Session.fromPartial(object.session)
@@ -4083,10 +4063,10 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RotateSessionRequest>, I>>(base?: I): RotateSessionRequest {
-    return RotateSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RotateSessionRequest>): RotateSessionRequest {
+    return RotateSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RotateSessionRequest>, I>>(object: I): RotateSessionRequest {
+  fromPartial(object: DeepPartial<RotateSessionRequest>): RotateSessionRequest {
     const message = createBaseRotateSessionRequest();
     message.token = object.token ?? "";
     message.trigger = object.trigger ?? 0;
@@ -4240,10 +4220,10 @@ export const RotateSessionResponse: MessageFns<RotateSessionResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RotateSessionResponse>, I>>(base?: I): RotateSessionResponse {
-    return RotateSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RotateSessionResponse>): RotateSessionResponse {
+    return RotateSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RotateSessionResponse>, I>>(object: I): RotateSessionResponse {
+  fromPartial(object: DeepPartial<RotateSessionResponse>): RotateSessionResponse {
     const message = createBaseRotateSessionResponse();
     message.outcome = object.outcome ?? 0;
     message.session = (object.session !== undefined && object.session !== null)
@@ -4434,10 +4414,10 @@ export const RevokeSessionRequest: MessageFns<RevokeSessionRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeSessionRequest>, I>>(base?: I): RevokeSessionRequest {
-    return RevokeSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeSessionRequest>): RevokeSessionRequest {
+    return RevokeSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeSessionRequest>, I>>(object: I): RevokeSessionRequest {
+  fromPartial(object: DeepPartial<RevokeSessionRequest>): RevokeSessionRequest {
     const message = createBaseRevokeSessionRequest();
     switch (object.target?.$case) {
       case "sessionId": {
@@ -4578,10 +4558,10 @@ export const RevokeSessionResponse: MessageFns<RevokeSessionResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeSessionResponse>, I>>(base?: I): RevokeSessionResponse {
-    return RevokeSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeSessionResponse>): RevokeSessionResponse {
+    return RevokeSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeSessionResponse>, I>>(object: I): RevokeSessionResponse {
+  fromPartial(object: DeepPartial<RevokeSessionResponse>): RevokeSessionResponse {
     const message = createBaseRevokeSessionResponse();
     message.found = object.found ?? false;
     message.alreadyRevoked = object.alreadyRevoked ?? false;
@@ -4753,10 +4733,10 @@ export const RevokeSubjectSessionsRequest: MessageFns<RevokeSubjectSessionsReque
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeSubjectSessionsRequest>, I>>(base?: I): RevokeSubjectSessionsRequest {
-    return RevokeSubjectSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeSubjectSessionsRequest>): RevokeSubjectSessionsRequest {
+    return RevokeSubjectSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeSubjectSessionsRequest>, I>>(object: I): RevokeSubjectSessionsRequest {
+  fromPartial(object: DeepPartial<RevokeSubjectSessionsRequest>): RevokeSubjectSessionsRequest {
     const message = createBaseRevokeSubjectSessionsRequest();
     message.tenantId = object.tenantId ?? "";
     message.subject = object.subject ?? "";
@@ -4865,12 +4845,10 @@ export const RevokeSubjectSessionsResponse: MessageFns<RevokeSubjectSessionsResp
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeSubjectSessionsResponse>, I>>(base?: I): RevokeSubjectSessionsResponse {
-    return RevokeSubjectSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeSubjectSessionsResponse>): RevokeSubjectSessionsResponse {
+    return RevokeSubjectSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeSubjectSessionsResponse>, I>>(
-    object: I,
-  ): RevokeSubjectSessionsResponse {
+  fromPartial(object: DeepPartial<RevokeSubjectSessionsResponse>): RevokeSubjectSessionsResponse {
     const message = createBaseRevokeSubjectSessionsResponse();
     message.revokedCountEstimate = (object.revokedCountEstimate !== undefined && object.revokedCountEstimate !== null)
       ? BigInt(object.revokedCountEstimate)
@@ -5041,10 +5019,10 @@ export const RevokeTenantSessionsRequest: MessageFns<RevokeTenantSessionsRequest
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeTenantSessionsRequest>, I>>(base?: I): RevokeTenantSessionsRequest {
-    return RevokeTenantSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeTenantSessionsRequest>): RevokeTenantSessionsRequest {
+    return RevokeTenantSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeTenantSessionsRequest>, I>>(object: I): RevokeTenantSessionsRequest {
+  fromPartial(object: DeepPartial<RevokeTenantSessionsRequest>): RevokeTenantSessionsRequest {
     const message = createBaseRevokeTenantSessionsRequest();
     message.tenantId = object.tenantId ?? "";
     message.clientId = object.clientId ?? "";
@@ -5154,10 +5132,10 @@ export const RevokeTenantSessionsResponse: MessageFns<RevokeTenantSessionsRespon
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeTenantSessionsResponse>, I>>(base?: I): RevokeTenantSessionsResponse {
-    return RevokeTenantSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeTenantSessionsResponse>): RevokeTenantSessionsResponse {
+    return RevokeTenantSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeTenantSessionsResponse>, I>>(object: I): RevokeTenantSessionsResponse {
+  fromPartial(object: DeepPartial<RevokeTenantSessionsResponse>): RevokeTenantSessionsResponse {
     const message = createBaseRevokeTenantSessionsResponse();
     message.matchedEstimate = (object.matchedEstimate !== undefined && object.matchedEstimate !== null)
       ? BigInt(object.matchedEstimate)
@@ -5253,10 +5231,10 @@ export const RecoverSessionRequest: MessageFns<RecoverSessionRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RecoverSessionRequest>, I>>(base?: I): RecoverSessionRequest {
-    return RecoverSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RecoverSessionRequest>): RecoverSessionRequest {
+    return RecoverSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RecoverSessionRequest>, I>>(object: I): RecoverSessionRequest {
+  fromPartial(object: DeepPartial<RecoverSessionRequest>): RecoverSessionRequest {
     const message = createBaseRecoverSessionRequest();
     message.recoveryToken = object.recoveryToken ?? "";
     message.requestId = object.requestId ?? "";
@@ -5402,10 +5380,10 @@ export const RecoverSessionResponse: MessageFns<RecoverSessionResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<RecoverSessionResponse>, I>>(base?: I): RecoverSessionResponse {
-    return RecoverSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RecoverSessionResponse>): RecoverSessionResponse {
+    return RecoverSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RecoverSessionResponse>, I>>(object: I): RecoverSessionResponse {
+  fromPartial(object: DeepPartial<RecoverSessionResponse>): RecoverSessionResponse {
     const message = createBaseRecoverSessionResponse();
     message.outcome = object.outcome ?? 0;
     message.session = (object.session !== undefined && object.session !== null)
@@ -5494,10 +5472,10 @@ export const ForeignSession: MessageFns<ForeignSession> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ForeignSession>, I>>(base?: I): ForeignSession {
-    return ForeignSession.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ForeignSession>): ForeignSession {
+    return ForeignSession.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ForeignSession>, I>>(object: I): ForeignSession {
+  fromPartial(object: DeepPartial<ForeignSession>): ForeignSession {
     const message = createBaseForeignSession();
     message.foreignId = object.foreignId ?? "";
     message.session = (object.session !== undefined && object.session !== null)
@@ -5577,10 +5555,10 @@ export const ImportSessionsRequest: MessageFns<ImportSessionsRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ImportSessionsRequest>, I>>(base?: I): ImportSessionsRequest {
-    return ImportSessionsRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ImportSessionsRequest>): ImportSessionsRequest {
+    return ImportSessionsRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ImportSessionsRequest>, I>>(object: I): ImportSessionsRequest {
+  fromPartial(object: DeepPartial<ImportSessionsRequest>): ImportSessionsRequest {
     const message = createBaseImportSessionsRequest();
     message.tenantId = object.tenantId ?? "";
     message.items = object.items?.map((e) => ForeignSession.fromPartial(e)) || [];
@@ -5667,10 +5645,10 @@ export const ImportResult: MessageFns<ImportResult> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ImportResult>, I>>(base?: I): ImportResult {
-    return ImportResult.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ImportResult>): ImportResult {
+    return ImportResult.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ImportResult>, I>>(object: I): ImportResult {
+  fromPartial(object: DeepPartial<ImportResult>): ImportResult {
     const message = createBaseImportResult();
     message.outcome = object.outcome ?? 0;
     message.sessionId = object.sessionId ?? "";
@@ -5727,10 +5705,10 @@ export const ImportSessionsResponse: MessageFns<ImportSessionsResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ImportSessionsResponse>, I>>(base?: I): ImportSessionsResponse {
-    return ImportSessionsResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ImportSessionsResponse>): ImportSessionsResponse {
+    return ImportSessionsResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ImportSessionsResponse>, I>>(object: I): ImportSessionsResponse {
+  fromPartial(object: DeepPartial<ImportSessionsResponse>): ImportSessionsResponse {
     const message = createBaseImportSessionsResponse();
     message.results = object.results?.map((e) => ImportResult.fromPartial(e)) || [];
     return message;
@@ -5804,10 +5782,10 @@ export const ExchangeSessionRequest: MessageFns<ExchangeSessionRequest> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ExchangeSessionRequest>, I>>(base?: I): ExchangeSessionRequest {
-    return ExchangeSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ExchangeSessionRequest>): ExchangeSessionRequest {
+    return ExchangeSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ExchangeSessionRequest>, I>>(object: I): ExchangeSessionRequest {
+  fromPartial(object: DeepPartial<ExchangeSessionRequest>): ExchangeSessionRequest {
     const message = createBaseExchangeSessionRequest();
     message.tenantId = object.tenantId ?? "";
     message.foreignId = object.foreignId ?? "";
@@ -5872,10 +5850,10 @@ export const ExchangeSessionResponse: MessageFns<ExchangeSessionResponse> = {
     }
   },
 
-  create<I extends Exact<DeepPartial<ExchangeSessionResponse>, I>>(base?: I): ExchangeSessionResponse {
-    return ExchangeSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<ExchangeSessionResponse>): ExchangeSessionResponse {
+    return ExchangeSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<ExchangeSessionResponse>, I>>(object: I): ExchangeSessionResponse {
+  fromPartial(object: DeepPartial<ExchangeSessionResponse>): ExchangeSessionResponse {
     const message = createBaseExchangeSessionResponse();
     message.rotation = (object.rotation !== undefined && object.rotation !== null)
       ? RotateSessionResponse.fromPartial(object.rotation)
@@ -5941,10 +5919,10 @@ export const RevokeImportedSessionRequest: MessageFns<RevokeImportedSessionReque
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeImportedSessionRequest>, I>>(base?: I): RevokeImportedSessionRequest {
-    return RevokeImportedSessionRequest.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeImportedSessionRequest>): RevokeImportedSessionRequest {
+    return RevokeImportedSessionRequest.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeImportedSessionRequest>, I>>(object: I): RevokeImportedSessionRequest {
+  fromPartial(object: DeepPartial<RevokeImportedSessionRequest>): RevokeImportedSessionRequest {
     const message = createBaseRevokeImportedSessionRequest();
     message.tenantId = object.tenantId ?? "";
     message.foreignId = object.foreignId ?? "";
@@ -6008,12 +5986,10 @@ export const RevokeImportedSessionResponse: MessageFns<RevokeImportedSessionResp
     }
   },
 
-  create<I extends Exact<DeepPartial<RevokeImportedSessionResponse>, I>>(base?: I): RevokeImportedSessionResponse {
-    return RevokeImportedSessionResponse.fromPartial(base ?? ({} as any));
+  create(base?: DeepPartial<RevokeImportedSessionResponse>): RevokeImportedSessionResponse {
+    return RevokeImportedSessionResponse.fromPartial(base ?? {});
   },
-  fromPartial<I extends Exact<DeepPartial<RevokeImportedSessionResponse>, I>>(
-    object: I,
-  ): RevokeImportedSessionResponse {
+  fromPartial(object: DeepPartial<RevokeImportedSessionResponse>): RevokeImportedSessionResponse {
     const message = createBaseRevokeImportedSessionResponse();
     message.revocation = (object.revocation !== undefined && object.revocation !== null)
       ? RevokeSessionResponse.fromPartial(object.revocation)
@@ -6604,13 +6580,9 @@ type DeepPartial<T> = T extends bigint ? string | number | bigint
   : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
   : Partial<T>;
 
-type KeysOfUnion<T> = T extends T ? keyof T : never;
-type Exact<P, I extends P> = P extends Builtin ? P
-  : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
-
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
-  fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
+  create(base?: DeepPartial<T>): T;
+  fromPartial(object: DeepPartial<T>): T;
 }
