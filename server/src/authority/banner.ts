@@ -122,13 +122,16 @@ function nextTo({ host, port }: ListenAddress, taken: Set<number | undefined>): 
  * Writes the command that starts an authority as this one was started, with some variables
  * replaced. Without the others it would serve the same data, but without TLS or callers.
  */
-function startWith({ config }: BannerFacts, replaced: Readonly<Record<string, string>>): string {
+function startWith(
+  { config, isFromSource }: BannerFacts,
+  replaced: Readonly<Record<string, string>>,
+): string {
   const all: NodeJS.ProcessEnv = { ...config.given, ...replaced };
   const words = Object.keys(VARIABLES).flatMap((name) => {
     const value = all[name];
     return value === undefined ? [] : [`${name}=${quote(name, value)}`];
   });
-  return [...words, "npm start"].join(" ");
+  return [...words, isFromSource ? "npm start" : "npx --no-install coatcheck serve"].join(" ");
 }
 
 function quote(name: string, value: string): string {

@@ -15,7 +15,9 @@ import {
   type ChannelCredentials,
   type ClientUnaryCall,
   credentials,
+  makeGenericClientConstructor,
   Metadata,
+  type ServiceDefinition,
   type ServiceError,
   status,
 } from "@grpc/grpc-js";
@@ -86,9 +88,9 @@ const CHANNEL = {
 export function connect(options: ConnectionOptions): Connection {
   const channel = channelCredentials(options);
   const { target } = options;
-  const sessions = new SessionServiceClient(target, channel, CHANNEL);
-  const revocations = new RevocationServiceClient(target, channel, CHANNEL);
-  const admin = new AdminServiceClient(target, channel, CHANNEL);
+  const sessions = new (onOwnGrpc(SessionServiceClient))(target, channel, CHANNEL);
+  const revocations = new (onOwnGrpc(RevocationServiceClient))(target, channel, CHANNEL);
+  const admin = new (onOwnGrpc(AdminServiceClient))(target, channel, CHANNEL);
   return {
     sessions,
     revocations,
@@ -98,6 +100,16 @@ export function connect(options: ConnectionOptions): Connection {
       for (const client of [sessions, revocations, admin]) client.close();
     },
   };
+}
+
+/**
+ * Makes a generated client's class again, on the server's grpc-js. In a project that has another
+ * version the contract uses that one, which refuses our credentials and metadata.
+ */
+function onOwnGrpc<Class extends { service: ServiceDefinition; serviceName: string }>(
+  generated: Class,
+): Class {
+  return makeGenericClientConstructor(generated.service, generated.serviceName) as unknown as Class;
 }
 
 /**
