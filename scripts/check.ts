@@ -30,6 +30,7 @@ const STEPS: readonly Step[] = [
   attw("proto", "--exclude-entrypoints", "descriptors.binpb"),
   tool("publint client", "publint", "--strict", "client"),
   attw("client"),
+  tool("publint server", "publint", "--strict", "server"),
 ];
 
 main();

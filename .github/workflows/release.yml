@@ -1,0 +1,43 @@
+# Publishes a tag to npm with provenance. A maintainer starts it by hand, on that tag.
+name: release
+
+on: workflow_dispatch
+
+permissions:
+  contents: read
+
+jobs:
+  pack:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: { persist-credentials: false }
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
+        with: { node-version: 24 }
+      - name: The tag names the version
+        run: test "$GITHUB_REF" = "refs/tags/v$(node -p 'require("./package.json").version')"
+      - run: npm run release -- --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+      # Uploaded before the tests, which run dependencies that no lock file names.
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: { name: release, path: release }
+      - run: sudo apt-get update && sudo apt-get install -y redis-server
+      - run: npm run test:packages -- --tarballs release
+
+  publish:
+    needs: pack
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: npm
+    permissions:
+      actions: read
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: { persist-credentials: false }
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
+        with: { node-version: 24 }
+      - run: gh run download "$GITHUB_RUN_ID" --name release --dir release
+        env: { GH_TOKEN: "${{ github.token }}" }
+      - run: npm run release -- --publish https://registry.npmjs.org

@@ -1,0 +1,107 @@
+// `npm run release`: the three steps of a release, one a call. CONTRIBUTING.md has their order.
+//
+//   --set-version <version>    sets the version everywhere and dates the changelog
+//   [--repository <address>]   packs into release/, with bills of materials, audit and checksums
+//   --publish <registry>       publishes release/ [--skip-audit] [--skip-provenance]
+
+import { existsSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+
+import { attempt, run } from "./release/command.js";
+import { inspectDependencies } from "./release/dependencies.js";
+import { tarballName, WORKSPACES } from "./release/manifests.js";
+import { pack } from "./release/pack.js";
+import { obstaclesOf, readRecord, writeRecord } from "./release/record.js";
+import { isInChangelog, readVersion, setVersion } from "./release/version.js";
+import { ROOT } from "./run-tool.js";
+
+const FOLDER = join(ROOT, "release");
+
+try {
+  await main();
+} catch (error) {
+  console.error(error instanceof Error ? error.message : error);
+  process.exitCode = 1;
+}
+
+async function main(): Promise<void> {
+  const { values } = parseArgs({
+    options: {
+      "set-version": { type: "string" },
+      repository: { type: "string" },
+      publish: { type: "string" },
+      "skip-audit": { type: "boolean", default: false },
+      "skip-provenance": { type: "boolean", default: false },
+    },
+  });
+  const { "set-version": version, repository, publish: registry } = values;
+  if ([version, repository, registry].filter((given) => given !== undefined).length > 1) {
+    throw new Error("Give one of --set-version, --repository and --publish at a time");
+  }
+  if (version !== undefined) {
+    setVersion(ROOT, version, new Date().toISOString().slice(0, "yyyy-mm-dd".length));
+    console.log(`The version is ${version}. Commit the change and tag it v${version}.`);
+  } else if (registry !== undefined) {
+    await publish(registry, { audit: values["skip-audit"], provenance: values["skip-provenance"] });
+  } else {
+    await build(repository?.replace(/(?:\.git)?\/?$/, ""));
+  }
+}
+
+async function build(repository: string | undefined): Promise<void> {
+  if (repository !== undefined) requireAddress("--repository", repository);
+  const version = readVersion(ROOT);
+  const commit = await cleanCommit();
+  console.log(`Building and packing ${version}`);
+  rmSync(FOLDER, { recursive: true, force: true });
+  await pack(FOLDER, repository);
+  const audit = await inspectDependencies(FOLDER, version);
+  const record = {
+    version,
+    commit,
+    repository,
+    audit,
+    isInChangelog: isInChangelog(ROOT, version),
+  };
+  writeRecord(FOLDER, record);
+  for (const name of readdirSync(FOLDER)) console.log(`  release/${name}`);
+  console.log(`The tarballs can be installed. Nothing was published. Audit: ${audit}.`);
+  for (const obstacle of obstaclesOf(record, false)) console.log(`Not for publishing: ${obstacle}`);
+  if (audit === "failed") process.exitCode = 1;
+}
+
+async function publish(
+  registry: string,
+  skip: Record<"audit" | "provenance", boolean>,
+): Promise<void> {
+  // npm would use its default registry in place of one that is no address.
+  requireAddress("--publish", registry);
+  if (!existsSync(FOLDER)) throw new Error("Cannot publish: npm run release has to pack first");
+  const record = readRecord(FOLDER);
+  const obstacles = obstaclesOf(record, skip.audit);
+  if (obstacles.length > 0) throw new Error(`Cannot publish: ${obstacles.join("; ")}`);
+  const flags = [
+    `--registry=${registry}`,
+    // The scope's registry in a user's .npmrc would win over --registry.
+    `--@coatcheck:registry=${registry}`,
+    `--provenance=${!skip.provenance}`,
+    `--tag=${record.version.includes("-") ? "next" : "latest"}`,
+  ];
+  for (const workspace of WORKSPACES) {
+    const tarball = join(FOLDER, tarballName(workspace, record.version));
+    console.log((await run(["npm", "publish", tarball, ...flags], ROOT)).trim());
+  }
+}
+
+function requireAddress(option: string, value: string): void {
+  if (!URL.canParse(value) || !/^https?:\/\/[^@\s]+$/.test(value)) {
+    throw new Error(`${option} must be an http(s) address without a user or password`);
+  }
+}
+
+async function cleanCommit(): Promise<string | undefined> {
+  const { stdout, failure } = await attempt(["git", "status", "--porcelain"], ROOT);
+  if (failure !== undefined || stdout !== "") return undefined;
+  return (await run(["git", "rev-parse", "HEAD"], ROOT)).trim();
+}

@@ -1,0 +1,52 @@
+import { mkdirSync, mkdtempSync, cpSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { attempt, run } from "./command.js";
+import { tarballName, WORKSPACES, writeJson } from "./manifests.js";
+
+/** The outcome of `npm audit`. Only findings that are high or critical count (B-21). */
+export type Audit = "passed" | "failed" | "unavailable";
+
+/**
+ * Writes a CycloneDX bill of materials beside each tarball in `folder`, and audits them all.
+ * Both are about what a user installs today, since our lock file does not reach users.
+ */
+export async function inspectDependencies(folder: string, version: string): Promise<Audit> {
+  const work = mkdtempSync(join(tmpdir(), "coatcheck-sbom-"));
+  try {
+    // npm names the bill's root after the folder.
+    const project = join(work, "coatcheck");
+    mkdirSync(project);
+    writeJson(join(project, "package.json"), { name: "coatcheck", version });
+    for (const workspace of WORKSPACES) {
+      const tarball = tarballName(workspace, version);
+      cpSync(join(folder, tarball), join(project, tarball));
+      await run(["npm", "install", "--package-lock-only", "--no-audit", `./${tarball}`], project);
+      const bill = await run(
+        ["npm", "sbom", "--package-lock-only", "--sbom-format=cyclonedx"],
+        project,
+      );
+      writeFileSync(
+        join(folder, tarball.replace(/tgz$/, "cdx.json")),
+        bill.replaceAll(`${project}/`, ""),
+      );
+    }
+    const { stdout } = await attempt(["npm", "audit", "--json"], project);
+    const audit = auditOf(stdout);
+    if (audit !== "unavailable") writeFileSync(join(folder, "audit.json"), stdout);
+    return audit;
+  } finally {
+    rmSync(work, { recursive: true });
+  }
+}
+
+/** Reads the output of `npm audit --json`, whose exit code is 1 for findings and failures alike. */
+export function auditOf(json: string): Audit {
+  const { metadata } = JSON.parse(json) as {
+    metadata?: { vulnerabilities: { high: number; critical: number } };
+  };
+  if (metadata === undefined) return "unavailable";
+  const { high, critical } = metadata.vulnerabilities;
+  return high + critical === 0 ? "passed" : "failed";
+}

@@ -1,0 +1,56 @@
+import { createHash } from "node:crypto";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import type { Audit } from "./dependencies.js";
+import { writeJson } from "./manifests.js";
+
+const RECORD = "release.json";
+const CHECKSUMS = "SHA256SUMS";
+
+/** The facts about a packed release that decide if it may be published. */
+export interface ReleaseRecord {
+  readonly version: string;
+  /** Undefined if the tree differed from its commit, or had none. */
+  readonly commit: string | undefined;
+  readonly repository: string | undefined;
+  readonly isInChangelog: boolean;
+  readonly audit: Audit;
+}
+
+/** Writes the record into a release's folder, and then the checksums of all its files. */
+export function writeRecord(folder: string, record: ReleaseRecord): void {
+  writeJson(join(folder, RECORD), record);
+  writeFileSync(join(folder, CHECKSUMS), checksumsOf(folder));
+}
+
+/** Reads the record. Throws if a file of the folder has changed since it was written. */
+export function readRecord(folder: string): ReleaseRecord {
+  if (readFileSync(join(folder, CHECKSUMS), "utf8") !== checksumsOf(folder)) {
+    throw new Error(`The files in ${folder} do not match ${CHECKSUMS}: pack them again`);
+  }
+  return JSON.parse(readFileSync(join(folder, RECORD), "utf8")) as ReleaseRecord;
+}
+
+/** Lists the reasons against publishing. `skipAudit` excuses a missing audit, never a failed one. */
+export function obstaclesOf(record: ReleaseRecord, skipAudit: boolean): string[] {
+  return [
+    record.commit === undefined && "the tree has changes that are not committed",
+    record.repository === undefined && "no --repository was given",
+    !record.isInChangelog && `the changelog has no section ${record.version}: see --set-version`,
+    record.audit === "failed" && "npm audit found something high or critical: see audit.json",
+    record.audit === "unavailable" && !skipAudit && "the registry did not answer npm audit",
+  ].filter((obstacle) => obstacle !== false);
+}
+
+/** The text that `sha256sum --check` reads. */
+function checksumsOf(folder: string): string {
+  const names = readdirSync(folder).filter((name) => name !== CHECKSUMS);
+  return names
+    .sort()
+    .map((name) => {
+      const bytes = readFileSync(join(folder, name));
+      return `${createHash("sha256").update(bytes).digest("hex")}  ${name}\n`;
+    })
+    .join("");
+}

@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { ROOT } from "../support/child.js";
+
+/** The shell lines that a README has under the comment `<!-- test: name -->`. */
+export function documentedLines(name: string): string {
+  const marked = new RegExp(`<!-- test: ${name} -->\n\n\`\`\`sh\n([^\`]+)`);
+  const lines = marked.exec(read("README.md") + read("client/README.md"))?.[1];
+  assert(lines !== undefined, `No README has a block marked "${name}"`);
+  return lines.trim();
+}
+
+/** The README's first program that imports `specifier`, with the authority's address put in. */
+export function documentedProgram(specifier: string, address: string): string {
+  const program = [...read("README.md").matchAll(/^```[jt]s\n([\s\S]*?)^```$/gm)]
+    .map(([, code = ""]) => code)
+    .find((code) => code.includes(`from "${specifier}"`));
+  assert(program !== undefined, `The README has no program that imports ${specifier}`);
+  return program.replaceAll("127.0.0.1:7443", address);
+}
+
+function read(path: string): string {
+  return readFileSync(join(ROOT, path), "utf8");
+}

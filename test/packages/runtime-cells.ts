@@ -1,0 +1,118 @@
+import type { Cell } from "./cell.js";
+import { documentedLines } from "./documents.js";
+import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";
+import { type Sandbox, shell } from "./sandbox.js";
+
+const ESBUILD = "esbuild@0.28.2";
+const WEBPACK = "webpack@5.114.2 webpack-cli@6.0.1";
+const JEST = "jest@30.5.2 @babel/plugin-transform-modules-commonjs@7.27.1";
+
+const JEST_TEST = 'test("a session", main, 180000);';
+const JEST_MANIFEST = JSON.stringify({ jest: { cacheDirectory: "cache" } });
+
+const NODES = ["Node 20", "Node 22", "Node 24", "Node 26"] as const;
+const ENDINGS = { import: "mjs", require: "cjs" } as const;
+
+type Node = (typeof NODES)[number];
+type Loader = keyof typeof ENDINGS;
+
+/** The cells of runtimes, bundlers and Jest. */
+export const RUNTIME_CELLS: readonly Cell[] = [
+  ...NODES.flatMap((node) => [onNode(node, "import"), onNode(node, "require")]),
+  onOther("Deno", "deno run --allow-net --allow-env --allow-read --allow-sys app.mjs"),
+  onOther("Bun", "bun --no-install app.mjs"),
+  bundled("esbuild, cjs", ESBUILD, "esbuild app.mjs --bundle --platform=node --outfile=bundle.cjs"),
+  { ...bundled("esbuild, esm", ESBUILD, documentedLines("esbuild")), isCore: true },
+  {
+    ...bundled(
+      "esbuild, esm, without the banner",
+      ESBUILD,
+      documentedLines("esbuild").replace(/--banner.*/, ""),
+    ),
+    refusal: /Dynamic require of "[\w:]+" is not supported/,
+  },
+  bundled(
+    "webpack",
+    WEBPACK,
+    "webpack ./app.mjs --mode production --target node -o . --output-filename bundle.cjs",
+  ),
+  inJest("Node 20", "import"),
+  { ...inJest("Node 20", "require"), refusal: /Must use import to load ES Module/ },
+  inJest("Node 24", "require"),
+  { name: "Jest on Node 20, require, with Babel", run: inJestWithBabel },
+];
+
+function onNode(node: Node, loader: Loader): Cell {
+  return {
+    name: `${node}, ${loader}`,
+    isCore: node === "Node 20",
+    run: async (sandbox) => {
+      const file = `app.${ENDINGS[loader]}`;
+      const folder = await sandbox.folderWith({
+        [file]: program({ entries: ALL_ENTRIES, loader }),
+      });
+      const bins = [await sandbox.runtime(node)];
+      await runProgram(`node ${file}`, folder, bins);
+      return (await shell("node --version", folder, bins)).trim();
+    },
+  };
+}
+
+function onOther(name: "Deno" | "Bun", command: string): Cell {
+  return {
+    name,
+    run: async (sandbox) => {
+      await runProgram(command, await folderWithApp(sandbox), [await sandbox.runtime(name)]);
+    },
+  };
+}
+
+function bundled(name: string, tool: string, command: string): Cell {
+  return {
+    name,
+    run: async (sandbox) => {
+      const folder = await folderWithApp(sandbox);
+      await shell(command, folder, [await sandbox.tool(tool)]);
+      // The bundle runs where nothing is installed.
+      await runProgram("node bundle.?js", await sandbox.project(`cp "${folder}"/bundle.?js .`));
+    },
+  };
+}
+
+function inJest(node: Node, loader: Loader): Cell {
+  return {
+    name: `Jest on ${node}, ${loader}`,
+    run: async (sandbox) => {
+      const folder = await sandbox.folderWith({
+        "package.json": JEST_MANIFEST,
+        [`app.test.${ENDINGS[loader]}`]: program({
+          entries: ALL_ENTRIES,
+          loader,
+          start: JEST_TEST,
+        }),
+      });
+      const bins = [await sandbox.runtime(node), await sandbox.tool(JEST)];
+      await runProgram(documentedLines("jest"), folder, bins);
+    },
+  };
+}
+
+async function inJestWithBabel(sandbox: Sandbox): Promise<void> {
+  const address = await sandbox.authority();
+  const folder = await sandbox.folderWith({
+    "package.json": JEST_MANIFEST,
+    "app.test.js": program({ entries: SDK_ENTRIES, address, loader: "require", start: JEST_TEST }),
+  });
+  const jest = await sandbox.tool(JEST);
+  // Babel looks for its plugin from the project's folder.
+  await shell(`ln -s "${jest}/.." node_modules`, folder);
+  await runProgram(documentedLines("jest with Babel"), folder, [
+    await sandbox.runtime("Node 20"),
+    jest,
+  ]);
+}
+
+async function folderWithApp(sandbox: Sandbox): Promise<string> {
+  const address = await sandbox.authority();
+  return await sandbox.folderWith({ "app.mjs": program({ entries: SDK_ENTRIES, address }) });
+}

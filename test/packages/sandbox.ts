@@ -1,0 +1,116 @@
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { run } from "../../scripts/release/command.js";
+import { readManifest } from "../../scripts/release/manifests.js";
+import { ROOT, startProcess } from "../support/child.js";
+import { RuntimeMissing } from "./cell.js";
+import { documentedLines } from "./documents.js";
+
+/** The runtimes: the npm package of each, and the folder of its binary there. */
+const RUNTIMES = {
+  "Node 20": [`node-linux-${process.arch}@20.19.0`, "bin"],
+  "Node 22": [`node-linux-${process.arch}@22.12.0`, "bin"],
+  "Node 24": [`node-linux-${process.arch}@24.21.0`, "bin"],
+  "Node 26": [`node-linux-${process.arch}@26.15.1`, "bin"],
+  Deno: [`@deno/linux-${process.arch}-glibc@2.9.6`, "."],
+  Bun: ["@oven/bun-linux-x64@1.5.0", "bin"],
+} as const;
+
+/** Runs shell lines in a folder, with `bins` first on the PATH. Returns their standard output. */
+export async function shell(
+  lines: string,
+  cwd: string,
+  bins: readonly string[] = [],
+): Promise<string> {
+  const path = [...bins, process.env["PATH"]].join(":");
+  return await run(["env", `PATH=${path}`, "sh", "-ec", lines], cwd);
+}
+
+/** Projects and tools in a folder outside the repository. Each is installed at its first use. */
+export class Sandbox {
+  readonly #folder: string;
+  readonly #made = new Map<string, Promise<string>>();
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  /** The folder where the README's lines look for the tarballs. */
+  get tarballs(): string {
+    return join(this.#folder, "coatcheck/release");
+  }
+
+  /** An empty folder in which `lines` have run. */
+  async project(...lines: readonly string[]): Promise<string> {
+    const script = lines.join("\n");
+    return await this.#once(script, async () => {
+      const folder = mkdtempSync(join(this.#folder, "project-"));
+      await shell(script, folder);
+      return folder;
+    });
+  }
+
+  /** A project with the three packages, and every peer in the version that we develop with. */
+  async service(): Promise<string> {
+    const { devDependencies = {} } = readManifest(ROOT);
+    const peers = ["node", ...Object.keys(readManifest(ROOT, "client").peerDependencies ?? {})];
+    const wanted = Object.entries(devDependencies)
+      .filter(([name]) => peers.includes(name.replace("@types/", "")))
+      .map(([name, version]) => `${name}@${version}`);
+    return await this.project(
+      documentedLines("install the SDK"),
+      documentedLines("install the server"),
+      `npm install ${wanted.join(" ")}`,
+    );
+  }
+
+  /** A new folder with `files` inside a project, by default the service. */
+  async folderWith(files: Readonly<Record<string, string>>, project?: string): Promise<string> {
+    const cells = join(project ?? (await this.service()), "cells");
+    mkdirSync(cells, { recursive: true });
+    const folder = mkdtempSync(`${cells}/`);
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+    return folder;
+  }
+
+  /** Installs packages apart from all projects, and returns the folder of their commands. */
+  async tool(packages: string): Promise<string> {
+    return join(await this.project(`npm install --prefix . ${packages}`), "node_modules/.bin");
+  }
+
+  /** Installs a runtime and returns the folder of its binary. Throws `RuntimeMissing`. */
+  async runtime(name: keyof typeof RUNTIMES): Promise<string> {
+    const [wanted, bin] = RUNTIMES[name];
+    const path = `node_modules/runtime/${bin}`;
+    try {
+      return join(
+        await this.project(`npm install --prefix . runtime@npm:${wanted}`, `chmod +x ${path}/*`),
+        path,
+      );
+    } catch (error) {
+      if (!/EBADPLATFORM|E404/.test(String(error))) throw error;
+      throw new RuntimeMissing(`${wanted} cannot be installed here`);
+    }
+  }
+
+  /** The address of the installed `coatcheck serve`, which ends with this process. */
+  async authority(redisUrl?: string): Promise<string> {
+    return await this.#once(`authority ${String(redisUrl)}`, async () => {
+      const project = await this.service();
+      const script = 'cd "$0" && exec node_modules/.bin/coatcheck serve';
+      const child = startProcess("sh", ["-c", script, project], {
+        env: { COATCHECK_LISTEN: "127.0.0.1:0", COATCHECK_REDIS_URL: redisUrl },
+      });
+      const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
+      await child.waitForLine(/ npx --no-install coatcheck serve$/);
+      return address;
+    });
+  }
+
+  async #once(key: string, make: () => Promise<string>): Promise<string> {
+    const made = this.#made.get(key) ?? make();
+    this.#made.set(key, made);
+    return await made;
+  }
+}

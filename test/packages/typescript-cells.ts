@@ -1,0 +1,68 @@
+import type { Cell } from "./cell.js";
+import { ALL_ENTRIES, program, runProgram } from "./program.js";
+
+const VERSIONS = { "5.4": "5.4.5", "5.9": "5.9.3", "6": "6.0.3", "7": "7.1.2" };
+
+/**
+ * A project's `moduleResolution`, its `module`, and the `type` in its `package.json`. Checking
+ * every declaration file is slow, so only the last setting does it.
+ */
+const SETTINGS = [
+  ["node10", "commonjs", "commonjs"],
+  ["node16", "node16", "module"],
+  ["node16", "node16", "commonjs"],
+  ["nodenext", "nodenext", "module"],
+  ["nodenext", "nodenext", "commonjs"],
+  ["bundler", "esnext", "module"],
+  ["nodenext", "nodenext", "module", "no skipLibCheck"],
+] as const;
+
+type Setting = (typeof SETTINGS)[number];
+
+/** Compiles only if a client can be disposed and an answer's type has not decayed to `any`. */
+const TYPE_CHECKS = `
+async function typed(client: sdk.SessionClient) {
+  await using sessions = client;
+  const answer = await sessions.validate("");
+  const isAny: 0 extends 1 & typeof answer ? true : false = false;
+}`;
+
+/** Each compiler with each setting. A cell compiles the program and runs the output. */
+export const TYPESCRIPT_CELLS: readonly Cell[] = Object.entries(VERSIONS).flatMap(
+  ([line, version]) => SETTINGS.map((setting) => compiled(line, version, setting)),
+);
+
+function compiled(line: string, version: string, setting: Setting): Cell {
+  const [moduleResolution, module, type, libraries] = setting;
+  const checksLibraries = libraries !== undefined;
+  const compilerOptions = {
+    module,
+    moduleResolution,
+    target: "es2022",
+    lib: ["es2022"],
+    strict: true,
+    esModuleInterop: true,
+    skipLibCheck: !checksLibraries,
+    ...(line === "6" && moduleResolution === "node10" ? { ignoreDeprecations: "6.0" } : {}),
+  };
+  return {
+    name: [`TypeScript ${line}`, moduleResolution, ...setting.slice(2)].join(", "),
+    isCore: (line === "5.4" && moduleResolution === "node10") || (line === "7" && checksLibraries),
+    refusal: refusalOf(line, setting),
+    run: async (sandbox) => {
+      const folder = await sandbox.folderWith({
+        "package.json": JSON.stringify({ type }),
+        "tsconfig.json": JSON.stringify({ compilerOptions }),
+        "app.ts": program({ entries: ALL_ENTRIES }) + TYPE_CHECKS,
+      });
+      await runProgram("tsc\nnode app.js", folder, [await sandbox.tool(`typescript@${version}`)]);
+    },
+  };
+}
+
+function refusalOf(line: string, [resolution, , type, libraries]: Setting): RegExp | undefined {
+  if (line === "5.4" && libraries !== undefined) return /(?<=@bufbuild.*)TS2315: .*/;
+  if (resolution === "node10") return line === "7" ? /TS5108: .*?removed\./ : undefined;
+  const canRequireModules = resolution === "nodenext" && line !== "5.4";
+  return type === "module" || canRequireModules ? undefined : /TS1479: .*?with 'require'\./;
+}

@@ -1,0 +1,140 @@
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { auditOf } from "../../../scripts/release/dependencies.js";
+import { relink } from "../../../scripts/release/links.js";
+import { readManifest, WORKSPACES, writeJson } from "../../../scripts/release/manifests.js";
+import {
+  obstaclesOf,
+  readRecord,
+  type ReleaseRecord,
+  writeRecord,
+} from "../../../scripts/release/record.js";
+import { readVersion, setVersion } from "../../../scripts/release/version.js";
+import { ROOT, startChild } from "../../support/child.js";
+
+let folder: string;
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "coatcheck-release-"));
+});
+
+afterEach(() => {
+  rmSync(folder, { recursive: true });
+});
+
+describe("a new version", () => {
+  beforeEach(() => {
+    const names = ["", ...WORKSPACES];
+    const manifests = names.map((name) => join(name, "package.json"));
+    for (const path of [...manifests, "client/src/options/client-options.ts"]) {
+      cpSync(join(ROOT, path), join(folder, path));
+    }
+    writeJson(join(folder, "package-lock.json"), {
+      packages: {
+        ...Object.fromEntries(names.map((name) => [name, readManifest(ROOT, name)])),
+        "node_modules/other": { version: "0.1.0" },
+      },
+    });
+    writeFileSync(join(folder, "CHANGELOG.md"), "## Unreleased\n\n- News\n");
+    setVersion(folder, "9.8.7", "2030-01-02");
+  });
+
+  it("reaches the manifests, the SDK, the lock file and the changelog", () => {
+    expect(readVersion(folder)).toBe("9.8.7");
+    expect(JSON.parse(readFileSync(join(folder, "package-lock.json"), "utf8"))).toMatchObject({
+      version: "9.8.7",
+      packages: {
+        server: { version: "9.8.7", dependencies: { "@coatcheck/proto": "9.8.7" } },
+        "node_modules/other": { version: "0.1.0" },
+      },
+    });
+    expect(readFileSync(join(folder, "CHANGELOG.md"), "utf8")).toBe(
+      "## Unreleased\n\n## 9.8.7 - 2030-01-02\n\n- News\n",
+    );
+  });
+
+  it.each([
+    ["v1.0.0", "must be like"],
+    ["1.0", "must be like"],
+    ["9.8.7", "already has"],
+  ])("is refused: %s", (version, message) => {
+    expect(() => {
+      setVersion(folder, version, "2030-01-03");
+    }).toThrow(message);
+  });
+
+  it("is not in step while a package asks for an older one", () => {
+    const dependencies = { "@coatcheck/proto": "9.8.6" };
+    writeJson(join(folder, "client/package.json"), { version: "9.8.7", dependencies });
+
+    expect(() => readVersion(folder)).toThrow("not in step: 9.8.7, 9.8.6");
+  });
+});
+
+describe("publishing", () => {
+  const fit: ReleaseRecord = {
+    version: "1.0.0",
+    commit: "abc",
+    repository: "https://example.com/coatcheck",
+    isInChangelog: true,
+    audit: "passed",
+  };
+
+  it.each<Partial<ReleaseRecord>>([
+    { commit: undefined },
+    { repository: undefined },
+    { isInChangelog: false },
+    { audit: "failed" },
+  ])("is refused, whatever is skipped, with %o", (flaw) => {
+    expect(obstaclesOf({ ...fit, ...flaw }, true)).toHaveLength(1);
+  });
+
+  it("needs an audit unless told otherwise", () => {
+    expect(obstaclesOf(fit, false)).toEqual([]);
+    expect(obstaclesOf({ ...fit, audit: "unavailable" }, false)).toHaveLength(1);
+    expect(obstaclesOf({ ...fit, audit: "unavailable" }, true)).toEqual([]);
+  });
+
+  it.each([
+    [{ message: "405 Method Not Allowed" }, "unavailable"],
+    [{ metadata: { vulnerabilities: { moderate: 1, high: 0, critical: 0 } } }, "passed"],
+    [{ metadata: { vulnerabilities: { high: 1, critical: 0 } } }, "failed"],
+    [{ metadata: { vulnerabilities: { high: 0, critical: 1 } } }, "failed"],
+  ])("reads the audit %j as %s", (report, audit) => {
+    expect(auditOf(JSON.stringify(report))).toBe(audit);
+  });
+
+  it("is refused once a file has changed", () => {
+    writeFileSync(join(folder, "a.tgz"), "packed");
+    writeRecord(folder, fit);
+    expect(readRecord(folder)).toEqual(fit);
+
+    writeFileSync(join(folder, "a.tgz"), "changed");
+
+    expect(() => readRecord(folder)).toThrow("do not match SHA256SUMS");
+  });
+
+  it("never falls back to the default registry", async () => {
+    // Should the guard be gone, npm still publishes nothing.
+    const env = { npm_config_dry_run: "true" };
+    const child = startChild("scripts/release.ts", { args: ["--publish", "yes"], env });
+
+    expect((await child.exited).code).toBe(1);
+    expect(child.stderr).toContain("--publish must be an http(s) address");
+  });
+});
+
+describe("a link in a packed document", () => {
+  it.each([
+    ["https://example.com", "[out](https://example.com/README.md#top)"],
+    [undefined, "out (`README.md#top` in the repository)"],
+  ])("changes only where it leaves the package, with the base %s", (baseUrl, changed) => {
+    const text = "[in](../README.md) [out](../../README.md#top)";
+
+    expect(relink(text, "server/docs/a.md", baseUrl)).toBe(`[in](../README.md) ${changed}`);
+  });
+});
