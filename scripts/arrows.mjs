@@ -111,5 +111,7 @@ export const ARROWS = {
       ...["base", "tracing", "transport", "cache", "options", "freshness"],
       ...["validating", "mutating", "following", "reporting"],
     ],
+    web: ["base", "options", "validating", "mutating", "following", "."],
+    adapters: ["base", ".", "web"],
   },
 };

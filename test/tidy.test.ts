@@ -90,6 +90,7 @@ describe("the source", () => {
         "the methods that a clock has to have: none is called",
       ],
       ["client/src/transport/unary-call.ts", "deadlines, as grpc-js takes them"],
+      ["client/src/web/session-actions.ts", "the instant of a login, which is the issuer's to say"],
     ]);
     const readers = PRODUCT.filter(({ path, text }) => {
       return path.startsWith("client/") && /[wW]allMs|\bnew Date\b|\bDate\.now/.test(text);

@@ -66,6 +66,26 @@ export const instant: Kind<number> = kind(
 /** A function. */
 export const callable: Kind<(...given: never[]) => unknown> = kind("a function", isCallable);
 
+/** A function of a type that the option names. */
+export function callback<Call extends (...given: never[]) => unknown>(): Kind<Call> {
+  return kind("a function", (given): given is Call => isCallable(given));
+}
+
+/** A text of a pattern. */
+export function matching<Text extends string = string>(pattern: RegExp, takes: string): Kind<Text> {
+  return kind(takes, (given): given is Text => isText(given) && pattern.test(given));
+}
+
+/** A list of texts that are all of one kind. */
+export function listOf(
+  item: Kind<string>,
+  itemsMin: number,
+  itemsMax: number,
+): Kind<readonly string[]> {
+  return (given, option) =>
+    texts(itemsMin, itemsMax)(given, option).map((one) => item(one, option));
+}
+
 /** A token, as this library returned it or as its characters. */
 export const token: Kind<TokenLike> = kind(
   "a token: its characters, or a Token of this library",

@@ -23,7 +23,8 @@ const BINDING: Shape<PresentedBinding> = {
   deviceId: presented,
 };
 
-const REQUIREMENTS: Shape<Requirements> = {
+/** The requirements on a session. */
+export const REQUIREMENTS: Shape<Requirements> = {
   minAal: narrowing(whole(0, 3)),
   maxAuthAgeMs: narrowing(within(0, Number.MAX_SAFE_INTEGER, "ms")),
   requiredAmr: narrowing(methods),

@@ -1,0 +1,12 @@
+// The names that every adapter exports.
+export type { CsrfOptions, GateOptions, RotationOptions, Rule } from "../web/gate-options.js";
+export { expressSessionCookie, type ImportedCookie } from "../web/imported-cookie.js";
+export { type RefusalCode, SessionRefusal } from "../web/refusal.js";
+export type {
+  Issued,
+  LoginOptions,
+  RenewOptions,
+  RequestSession,
+  StartOptions,
+} from "../web/request-session.js";
+export type { CookieOptions } from "../web/session-cookies.js";

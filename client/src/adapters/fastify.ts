@@ -1,0 +1,71 @@
+import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
+
+import type { SessionClient } from "../session-client.js";
+import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
+import { describeRequest, writeHeadersInTime } from "../web/node-http.js";
+import type { RequestSession } from "../web/request-session.js";
+import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+
+export * from "./common.js";
+
+declare module "fastify" {
+  interface FastifyRequest {
+    /** The session of the request, from the hook `preValidation` on. */
+    coatcheck: RequestSession;
+  }
+}
+
+type Hook = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
+
+/** The plugin that sets `request.coatcheck`. Refusals go to Fastify's error handler. */
+export interface FastifySessions extends FastifyPluginCallback {
+  /**
+   * Makes a hook that lets only users pass whose session meets the rule. As `onRequest` it refuses
+   * before the body is read, and takes CSRF tokens from the header alone.
+   */
+  require(rule?: Rule): Hook;
+}
+
+/** Makes the plugin for Fastify 5. Throws `InvalidArgumentError` for a wrong option. */
+export function coatcheck(
+  sessions: SessionClient,
+  options?: GateOptions<FastifyRequest>,
+): FastifySessions {
+  const gate = new SessionGate(sessions, options);
+  const visits = new WeakMap<FastifyRequest, Visit>();
+
+  async function open(request: FastifyRequest, reply: FastifyReply): Promise<Visit> {
+    const visit = await gate.open({
+      ...describeRequest(request.raw, reply.raw),
+      native: request,
+      ipAddress: request.ip,
+      form: () => request.body,
+    });
+    visits.set(request, visit);
+    // Not in `onSend`: a stream of events is written past Fastify.
+    writeHeadersInTime(visit, reply.raw);
+    return visit;
+  }
+
+  function guard(rule?: Rule): Hook {
+    return async (request, reply) => {
+      const visit = visits.get(request) ?? (await open(request, reply));
+      request.coatcheck = visit.coatcheck;
+      const refusal = await refusalOf(visit, rule);
+      if (refusal !== undefined) throw refusal;
+    };
+  }
+
+  const plugin: FastifyPluginCallback = (app, _options, done) => {
+    if (!app.hasRequestDecorator("coatcheck")) app.decorateRequest("coatcheck");
+    app.addHook("preValidation", guard());
+    done();
+  };
+
+  return Object.assign(plugin, {
+    require: (rule?: Rule) => guard(readRule(rule)),
+    // The hook is for the routes of whoever registers the plugin.
+    [Symbol.for("skip-override")]: true,
+    [Symbol.for("fastify.display-name")]: "coatcheck",
+  });
+}

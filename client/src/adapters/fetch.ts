@@ -1,0 +1,142 @@
+import type { SessionClient } from "../session-client.js";
+import { copyResponse, peekForm } from "../web/fetch-messages.js";
+import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
+import { SessionRefusal } from "../web/refusal.js";
+import type { RequestSession } from "../web/request-session.js";
+import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+
+export * from "./common.js";
+
+type Answer = Response | Promise<Response>;
+
+/** The options of the adapter for the Fetch API. A `Request` has no address: see `binding`. */
+export interface FetchOptions extends GateOptions<Request> {
+  /** Answers a refusal, such as with a redirect to the login where its status is 401. @default JSON */
+  readonly onRefusal?: (refusal: SessionRefusal, request: Request) => Answer;
+  /**
+   * Answers for a handler of `wrap` that threw while there is a cookie to deliver. Other errors
+   * are thrown on. @default 500, and the error on the console
+   */
+  readonly onError?: (error: unknown, request: Request) => Answer;
+}
+
+/** The types for `new Hono<SessionEnv>()`. */
+export interface SessionEnv {
+  Variables: { coatcheck: RequestSession };
+}
+
+/** The part of Hono's context that is used here. */
+interface Context {
+  readonly req: { readonly raw: Request };
+  readonly error: Error | undefined;
+  res: Response | undefined;
+  set(key: "coatcheck", value: RequestSession): void;
+}
+
+type Middleware = (context: Context, next: () => Promise<void>) => Promise<void>;
+
+/** The middleware of Hono that sets the variable `coatcheck`, and `wrap` for other frameworks. */
+export interface FetchSessions extends Middleware {
+  /** Makes a middleware that lets only users pass whose session meets the rule. */
+  require(rule?: Rule): Middleware;
+  /** Gives a handler of the Fetch API the session as its second argument. */
+  wrap<Incoming extends Request, Rest extends unknown[]>(
+    handler: (request: Incoming, coatcheck: RequestSession, ...rest: Rest) => Answer,
+  ): (request: Incoming, ...rest: Rest) => Promise<Response>;
+}
+
+/** Makes the adapter for the Fetch API. Throws `InvalidArgumentError` for a wrong option. */
+export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): FetchSessions {
+  const {
+    onRefusal = (refusal) => refusal.getResponse(),
+    onError = logAndFail,
+    ...options
+  } = given;
+  const gate = new SessionGate(sessions, options);
+  const visits = new WeakMap<Context, Visit>();
+
+  async function serve(request: Request, answer: (visit: Visit) => Answer): Promise<Response> {
+    const { visit, deliver, end } = await open(gate, request);
+    try {
+      return deliver(await answer(visit));
+    } catch (error) {
+      end();
+      if (error instanceof SessionRefusal) return deliver(await onRefusal(error, request));
+      const headers = new Headers();
+      visit.writeHeaders(headers);
+      if (!headers.has("set-cookie")) throw error;
+      return deliver(await onError(error, request));
+    }
+  }
+
+  function guard(rule?: Rule): Middleware {
+    return async (context, next) => {
+      const request = context.req.raw;
+      const known = visits.get(context);
+      async function answer(visit: Visit): Promise<Response> {
+        visits.set(context, visit);
+        context.set("coatcheck", visit.coatcheck);
+        const refusal = await refusalOf(visit, rule);
+        if (refusal === undefined) await next();
+        else context.res = await onRefusal(refusal, request);
+        // Hono has caught what a handler threw. The outermost middleware answers it, once.
+        if (known === undefined && context.error instanceof SessionRefusal) {
+          context.res?.headers.delete("content-length");
+          context.res = await onRefusal(context.error, request);
+        }
+        return context.res ?? Response.error();
+      }
+      const response = await (known === undefined ? serve(request, answer) : answer(known));
+      // Hono would put the headers of the response before over those of this one.
+      context.res = undefined;
+      context.res = response;
+    };
+  }
+
+  const wrap: FetchSessions["wrap"] =
+    (handler) =>
+    async (request, ...rest) =>
+      await serve(request, ({ refusal, coatcheck }) =>
+        refusal === undefined ? handler(request, coatcheck, ...rest) : onRefusal(refusal, request),
+      );
+
+  return Object.assign(guard(), { require: (rule?: Rule) => guard(readRule(rule)), wrap });
+}
+
+/** Opens the visit of a request, which ends with the body of the response that is delivered. */
+async function open(gate: SessionGate<Request>, request: Request) {
+  let listeners: (() => void)[] | undefined = [];
+  function end(): void {
+    for (const listener of listeners ?? []) listener();
+    listeners = undefined;
+  }
+  const visit = await gate.open({
+    native: request,
+    method: request.method,
+    ipAddress: undefined,
+    header: (name) =>
+      request.headers.get(name) ?? (name === "host" ? new URL(request.url).host : undefined),
+    form: async () => await peekForm(request),
+    onEnd: (listener) => {
+      // A WebSocket outlives the response to its handshake, so its handler has to close what it follows.
+      if (request.headers.has("upgrade")) return;
+      if (listeners === undefined) listener();
+      else listeners.push(listener);
+    },
+  });
+  function deliver(response: Response): Response {
+    // The answer to a handshake cannot be copied.
+    if (response.status < 200) return response;
+    const isStream = response.headers.get("content-type")?.startsWith("text/event-stream") === true;
+    const copy = copyResponse(response, isStream || listeners?.length !== 0 ? end : undefined);
+    visit.writeHeaders(copy.headers);
+    return copy;
+  }
+  return { visit, deliver, end };
+}
+
+function logAndFail(error: unknown): Response {
+  // eslint-disable-next-line no-console -- The framework would have, had the error reached it
+  console.error(error);
+  return new Response("Internal Server Error", { status: 500 });
+}

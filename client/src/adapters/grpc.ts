@@ -1,0 +1,152 @@
+import {
+  Metadata,
+  ServerInterceptingCall,
+  type ServerInterceptingCallInterface,
+  type ServerInterceptor,
+  status,
+  type StatusObject,
+} from "@grpc/grpc-js";
+
+import { errorClassOf } from "../base/errors.js";
+import { InvalidArgumentError } from "../base/invalid-argument.js";
+import type { SessionClient } from "../session-client.js";
+import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
+import type { GateRequest } from "../web/gate-parts.js";
+import { SessionRefusal } from "../web/refusal.js";
+import type { RequestSession } from "../web/request-session.js";
+import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+
+export * from "./common.js";
+
+/** A call as it arrives. */
+export interface IncomingCall {
+  /** The method, as in `/shop.v1.Orders/List`. */
+  readonly path: string;
+  readonly metadata: Metadata;
+}
+
+/** The options of the interceptor. */
+export interface GrpcOptions extends GateOptions<IncomingCall> {
+  /**
+   * The rules of methods, by their paths. `optional` lets in callers without a session, as a login
+   * and a health check need. A method that is not listed requires a user.
+   */
+  readonly rules?: Readonly<Record<string, Rule | "optional">>;
+}
+
+const CODES = {
+  401: status.UNAUTHENTICATED,
+  403: status.PERMISSION_DENIED,
+  503: status.UNAVAILABLE,
+};
+
+const admitted = new WeakMap<Metadata, RequestSession>();
+
+/** Returns the session of a handler's call. Throws where a later interceptor replaced its metadata. */
+export function coatcheckOf(call: { readonly metadata: Metadata }): RequestSession {
+  const found = admitted.get(call.metadata);
+  if (found === undefined)
+    throw new InvalidArgumentError("call", "a call that the interceptor let in");
+  return found;
+}
+
+/** Makes the status for what a handler caught: that of a refusal, or else INTERNAL without details. */
+export function toStatus(error: unknown): StatusObject {
+  const metadata = new Metadata();
+  if (!(error instanceof SessionRefusal)) return { code: status.INTERNAL, details: "", metadata };
+  metadata.set("coatcheck-refusal", error.code);
+  const seconds = error.headers["retry-after"];
+  if (seconds !== undefined)
+    metadata.set("grpc-retry-pushback-ms", String(Number(seconds) * 1_000));
+  return { code: CODES[error.status], details: error.message, metadata };
+}
+
+/**
+ * Makes the server interceptor, which reads `authorization`, or `cookie` as gRPC-Web has it. Throws
+ * `InvalidArgumentError` for a wrong option.
+ */
+export function coatcheck(
+  sessions: SessionClient,
+  { rules = {}, ...options }: GrpcOptions = {},
+): ServerInterceptor {
+  const gate = new SessionGate(sessions, options);
+  const ruleOf = new Map<string, Rule | undefined>();
+  for (const [path, rule] of Object.entries(rules)) {
+    // A rule under a name that no method has would protect nothing.
+    if (!/^\/[\w.]+\/\w+$/.test(path))
+      throw new InvalidArgumentError("rules", "paths such as /shop.v1.Orders/List");
+    ruleOf.set(path, rule === "optional" ? undefined : readRule(rule));
+  }
+
+  return ({ path }, call) => {
+    const ended = new AbortController();
+    let unanswered: Visit | undefined;
+
+    function withCookies(metadata: Metadata): Metadata {
+      const copy = metadata.clone();
+      unanswered?.writeHeaders({
+        has: (name) => copy.get(name).length > 0,
+        set: copy.set.bind(copy),
+        append: copy.add.bind(copy),
+      });
+      unanswered = undefined;
+      return copy;
+    }
+
+    async function admit(metadata: Metadata, next: (metadata: Metadata) => void): Promise<void> {
+      const visit = await gate.open(describeCall({ path, metadata }, call, ended.signal));
+      unanswered = visit;
+      const refusal = await refusalOf(visit, ruleOf.has(path) ? ruleOf.get(path) : {});
+      if (refusal !== undefined) intercepted.sendStatus(toStatus(refusal));
+      else if (!ended.signal.aborted) {
+        admitted.set(metadata, visit.coatcheck);
+        next(metadata);
+      }
+    }
+
+    const intercepted: ServerInterceptingCall = new ServerInterceptingCall(call, {
+      start: (listen) => {
+        listen({
+          onReceiveMetadata: (metadata, next) => {
+            admit(metadata, next).catch((error: unknown) => {
+              options.logger?.warn("a call failed before its handler", {
+                error: errorClassOf(error),
+              });
+              intercepted.sendStatus(toStatus(error));
+            });
+          },
+          // It is called at every end of a call.
+          onCancel: () => {
+            ended.abort();
+          },
+        });
+      },
+      sendMetadata: (metadata, next) => {
+        next(withCookies(metadata));
+      },
+      // A call that fails at once has no other headers than those of its status.
+      sendStatus: (answer, next) => {
+        next({ ...answer, metadata: withCookies(answer.metadata ?? new Metadata()) });
+      },
+    });
+    return intercepted;
+  };
+}
+
+function describeCall(
+  native: IncomingCall,
+  call: ServerInterceptingCallInterface,
+  ended: AbortSignal,
+): GateRequest<IncomingCall> {
+  const peer = call.getPeer();
+  return {
+    native,
+    method: "POST",
+    ipAddress: peer.includes(":") ? peer.slice(0, peer.lastIndexOf(":")) : undefined,
+    header: (name) => (name === "host" ? call.getHost() : native.metadata.get(name)[0]?.toString()),
+    onEnd: (listener) => {
+      if (ended.aborted) listener();
+      else ended.addEventListener("abort", listener);
+    },
+  };
+}

@@ -1,0 +1,64 @@
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
+import type { Duplex } from "node:stream";
+
+import type { SessionClient } from "../session-client.js";
+import type { GateOptions, Rule } from "../web/gate-options.js";
+import { describeRequest, sendRefusal, writeHeadersInTime } from "../web/node-http.js";
+import type { RequestSession } from "../web/request-session.js";
+import { refusalOf, SessionGate } from "../web/session-gate.js";
+
+export type { GateRequest } from "../web/gate-parts.js";
+export { sendRefusal } from "../web/node-http.js";
+export { type ResponseHeaders, SessionGate, type Visit } from "../web/session-gate.js";
+export * from "./common.js";
+
+/** The sessions of a plain server of Node. Both methods return undefined once they have refused. */
+export interface HttpSessions {
+  /** Finds the session of a request, and requires one if there is a rule. */
+  open(
+    request: IncomingMessage,
+    response: ServerResponse,
+    rule?: Rule,
+  ): Promise<RequestSession | undefined>;
+  /** Requires a session of a WebSocket's handshake, in the server's `upgrade` event. */
+  upgrade(
+    request: IncomingMessage,
+    socket: Duplex,
+    rule?: Rule,
+  ): Promise<RequestSession | undefined>;
+}
+
+/** Makes the adapter for `node:http`. Throws `InvalidArgumentError` for a wrong option. */
+export function coatcheck(
+  sessions: SessionClient,
+  options?: GateOptions<IncomingMessage>,
+): HttpSessions {
+  const gate = new SessionGate(sessions, options);
+  return {
+    async open(request, response, rule) {
+      const visit = await gate.open(describeRequest(request, response));
+      writeHeadersInTime(visit, response);
+      const refusal = await refusalOf(visit, rule);
+      if (refusal === undefined) return visit.coatcheck;
+      sendRefusal(refusal, response);
+      return undefined;
+    },
+    async upgrade(request, socket, rule = {}) {
+      // Node has stopped listening, and an error that nobody hears ends the process.
+      socket.on("error", () => socket.destroy());
+      const visit = await gate.open(describeRequest(request, socket));
+      // The answer is the WebSocket library's, so no cookie can be set from here on.
+      visit.writeHeaders(new Headers());
+      const refusal = await refusalOf(visit, rule);
+      if (refusal === undefined) return visit.coatcheck;
+      const head = [
+        `HTTP/1.1 ${refusal.status} ${STATUS_CODES[refusal.status] ?? ""}`,
+        ...Object.entries({ ...refusal.headers, connection: "close" }).map((pair) =>
+          pair.join(": "),
+        ),
+      ];
+      socket.end(`${head.join("\r\n")}\r\n\r\n`, () => socket.destroy());
+      return undefined;
+    },
+  };
+}

@@ -1,0 +1,34 @@
+/** The bytes of a form in which a CSRF token is looked for: they are read before any check. */
+const FORM_BYTES_MAX = 65_536;
+
+/** Reads the fields at the beginning of a URL-encoded form, and leaves the body to the handler. */
+export async function peekForm(request: Request): Promise<Record<string, string>> {
+  const type = request.headers.get("content-type") ?? "";
+  if (!type.startsWith("application/x-www-form-urlencoded") || request.bodyUsed) return {};
+  const reader = (request.clone().body as ReadableStream<Uint8Array> | null)?.getReader();
+  let form = "";
+  while (reader !== undefined && form.length < FORM_BYTES_MAX) {
+    const { value } = await reader.read();
+    if (value === undefined) break;
+    form += Buffer.from(value.subarray(0, FORM_BYTES_MAX - form.length)).toString("latin1");
+  }
+  // Not awaited: that of a copy settles only when the original has been read too.
+  reader?.cancel().catch(() => undefined);
+  return Object.fromEntries(new URLSearchParams(form));
+}
+
+/**
+ * Copies a response, because its headers may be immutable, or shared with other requests. `onEnd`
+ * is called when its body has been sent, has failed or is no longer wanted.
+ */
+export function copyResponse(response: Response, onEnd?: () => void): Response {
+  const { body, status, statusText } = response;
+  const init = { status, statusText, headers: new Headers(response.headers) };
+  if (body === null || onEnd === undefined) {
+    onEnd?.();
+    return new Response(body, init);
+  }
+  const { readable, writable } = new TransformStream();
+  body.pipeTo(writable).then(onEnd, onEnd);
+  return new Response(readable, init);
+}

@@ -1,0 +1,228 @@
+import { SessionAuthorityError } from "../base/errors.js";
+import type { Session } from "../base/session.js";
+import { recoverableIdOf, sessionIdOf } from "../base/token.js";
+import type { Follow } from "../following/followers.js";
+import type {
+  CreateOptions,
+  DeviceOptions,
+  RevocationOptions,
+  UpdateOptions,
+} from "../mutating/mutation-options.js";
+import { ROTATE } from "../mutating/mutation-shapes.js";
+import { name } from "../options/kinds.js";
+import { readArgument, readOptions, type Shape } from "../options/read-options.js";
+import type { Validation } from "../validating/validation.js";
+import { readRule, type Rule } from "./gate-options.js";
+import { SessionRefusal } from "./refusal.js";
+import type {
+  Issued,
+  LoginOptions,
+  RenewOptions,
+  RequestSession,
+  StartOptions,
+} from "./request-session.js";
+import { NO_TOKEN, orUnavailable, type VisitState } from "./visit-state.js";
+
+const LOGIN: Shape<LoginOptions> = {
+  subject: name,
+  policy: ROTATE.policy,
+  device: ROTATE.device,
+  aal: ROTATE.aal,
+  amr: ROTATE.amr,
+  authenticatedAtMs: ROTATE.authenticatedAtMs,
+  idleTimeoutMs: ROTATE.idleTimeoutMs,
+  absoluteTimeoutMs: ROTATE.absoluteTimeoutMs,
+  notAfterMs: ROTATE.notAfterMs,
+};
+
+/** The `RequestSession` of every adapter. Its state is private, so a logged request shows no token. */
+export class SessionActions<Native> implements RequestSession {
+  readonly #state: VisitState<Native>;
+  #lastChange: Promise<unknown> | undefined;
+
+  constructor(state: VisitState<Native>) {
+    this.#state = state;
+  }
+
+  get session(): Session | undefined {
+    return this.#state.session;
+  }
+
+  get validation(): Validation {
+    return this.#state.validation;
+  }
+
+  async require(rule?: Rule): Promise<Session> {
+    const { allowAnonymous, audienceClientIds, ...requirements } = readRule(rule);
+    const state = this.#state;
+    const { subject, clientId } = this.#validSession();
+    if (subject === "" && allowAnonymous !== true) throw new SessionRefusal("anonymous");
+    if (audienceClientIds?.includes(clientId) === false) throw new SessionRefusal("wrong-client");
+    // It is asked anew: a body that came slowly may lie between the first answer and this call.
+    const { binding, token } = state;
+    const answer = await state.sessions.validate(token, { binding, requirements, touch: false });
+    if (answer.kind !== "valid") throw state.refuse(answer);
+    return answer.session;
+  }
+
+  async ensure(options: StartOptions = {}): Promise<Session> {
+    return await this.#change(async ({ validation }) => {
+      if (validation.kind === "valid") return validation.session;
+      // A new cookie would replace the one that a login has just set.
+      if (validation.kind === "invalid" && validation.outcome === "rotated")
+        throw this.#state.refuse();
+      this.#expectNoResponse();
+      const details = { policy: "anonymous", ...options, device: this.#deviceOf(options) };
+      return (await this.#create({ ...details, anonymous: true })).session;
+    });
+  }
+
+  async login(options: LoginOptions): Promise<Issued> {
+    // It is read before a session is ended for it, and alike whether or not there is a visitor's.
+    const { subject, ...given } = readOptions(options, LOGIN);
+    readArgument(subject, "subject", name);
+    return await this.#change(async ({ sessions, session, token = "", parts }) => {
+      this.#expectNoResponse();
+      const details = {
+        authenticatedAtMs: parts.clock.wallMs(),
+        ...given,
+        device: this.#deviceOf(given),
+      };
+      if (session?.subject === "") {
+        const bound = await sessions.rotate(token, {
+          ...details,
+          trigger: "login",
+          bindSubject: subject,
+        });
+        if (bound.kind === "rotated") return this.#adopt(bound);
+      } else if (session !== undefined) {
+        // As replaced, so that requests under way with the old token do not clear the new cookie.
+        await sessions.revoke({ token }, { reason: "replaced" });
+      }
+      return await this.#create({ ...details, subject });
+    });
+  }
+
+  async logout(options: RevocationOptions = {}): Promise<void> {
+    await this.#change(async (state) => {
+      const { token, importedId, sessions } = state;
+      const why = { reason: "user-logout", initiatingEntity: "user", ...options } as const;
+      if (token !== undefined && sessionIdOf(token) !== undefined)
+        await sessions.revoke({ token }, why);
+      if (importedId !== undefined) await sessions.revokeImported(importedId);
+      state.token = undefined;
+      state.validation = NO_TOKEN;
+      state.cookies?.clear();
+      state.cookies?.clearRecoveryToken();
+    });
+  }
+
+  async rotate(options: RenewOptions): Promise<Issued> {
+    return await this.#change(async ({ sessions, token = "", parts }) => {
+      this.#validSession();
+      this.#expectNoResponse();
+      const rotation = await sessions.rotate(token, {
+        ...(options.trigger === "reauthentication" && { authenticatedAtMs: parts.clock.wallMs() }),
+        ...options,
+      });
+      if (rotation.kind === "invalid") throw this.#state.refuse(rotation);
+      return this.#adopt(rotation);
+    });
+  }
+
+  async update(options: UpdateOptions): Promise<Session> {
+    return await this.#change(async (state) => {
+      const { sessionId } = this.#validSession();
+      try {
+        const { session } = await state.sessions.update(sessionId, {
+          invalidateCaches: true,
+          ...options,
+        });
+        state.validation = answerOf(session);
+        return session;
+      } catch (error) {
+        const reason = error instanceof SessionAuthorityError ? error.reason : undefined;
+        if (reason !== "session-not-live" && reason !== "session-not-found") throw error;
+        // The cookie stays: a login in another tab may be what ended the session.
+        throw new SessionRefusal("not-found", { cause: error });
+      }
+    });
+  }
+
+  async recover(): Promise<Session> {
+    return await this.#change(async (state) => {
+      if (state.session !== undefined) return state.session;
+      this.#expectNoResponse();
+      const presented = state.parts.cookies.read(state.request.header("cookie"), "recovery") ?? "";
+      if (state.cookies === undefined || recoverableIdOf(presented) === undefined)
+        throw state.refuse();
+      const recovery = await state.sessions.recover(presented);
+      if (recovery.kind === "live") throw state.refuse();
+      if (recovery.kind === "invalid") throw state.refuse(recovery);
+      state.adopt(recovery);
+      // The device has not been compared yet.
+      await state.validate();
+      return this.#validSession();
+    });
+  }
+
+  follow(): Follow {
+    // Following checks no binding, so a token that was refused here is not followed.
+    if (this.session !== undefined) return this.#state.follow();
+    return { signal: AbortSignal.abort(this.validation), close: () => undefined };
+  }
+
+  csrfToken(): string {
+    const { session, parts } = this.#state;
+    return session === undefined ? "" : (parts.csrfTokens?.issue(session.sessionId) ?? "");
+  }
+
+  /** Makes one change after the other, and none where nobody could say what the token is worth. */
+  async #change<Result>(change: (state: VisitState<Native>) => Promise<Result>): Promise<Result> {
+    const changed = Promise.allSettled([this.#lastChange]).then(async () => {
+      if (this.validation.kind === "unavailable") throw this.#state.refuse();
+      return await orUnavailable(change(this.#state));
+    });
+    this.#lastChange = changed;
+    return await changed;
+  }
+
+  #validSession(): Session {
+    if (this.session === undefined) throw this.#state.refuse();
+    return this.session;
+  }
+
+  #expectNoResponse(): void {
+    if (this.#state.hasResponded) throw new Error("Cannot set a cookie: the response has begun");
+  }
+
+  #deviceOf({ device }: Pick<StartOptions, "device">): DeviceOptions {
+    const { deviceId: id = null, ...presented } = this.#state.binding;
+    return { id, ...presented, ...device };
+  }
+
+  async #create(options: CreateOptions): Promise<Issued> {
+    const { sessions, parts } = this.#state;
+    const { clientId = "" } = parts.options;
+    return this.#adopt(await sessions.create({ clientId, ...options }));
+  }
+
+  #adopt({ session, token, recoveryToken }: Issued): Issued {
+    const issued = { session, token, recoveryToken };
+    this.#state.adopt(issued);
+    this.#state.validation = answerOf(session);
+    return issued;
+  }
+}
+
+/** The validation that a call amounts to which has just returned a live session. */
+function answerOf(session: Session): Validation {
+  return {
+    kind: "valid",
+    session,
+    source: "authority",
+    ageMs: 0,
+    superseded: false,
+    bindingWarnings: [],
+  };
+}

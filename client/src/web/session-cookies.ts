@@ -1,0 +1,102 @@
+import { parseCookie, type SetCookie, stringifySetCookie } from "cookie";
+
+import type { Session } from "../base/session.js";
+import { Token, type TokenLike } from "../base/token.js";
+import { callback, matching, oneOf } from "../options/kinds.js";
+import { readOptions, type Shape } from "../options/read-options.js";
+
+/** The choices about cookies. Secure, HttpOnly, Path and Domain are none (S-48). */
+export interface CookieOptions {
+  /** The name, of at most 64 characters. @default "__Host-session" */
+  readonly name?: `__Host-${string}`;
+  /** `none` is for pages in frames of other sites. @default "lax" */
+  readonly sameSite?: "lax" | "strict" | "none";
+  /**
+   * Says whether a cookie lasts until its session's absolute deadline. If not, it ends when the
+   * browser closes. @default all last
+   */
+  readonly persistent?: (session: Session) => boolean;
+  /** The only path to which the browser sends the recovery token. @default it is not handed out */
+  readonly recoveryPath?: string;
+}
+
+/** The kinds of `CookieOptions`. */
+export const COOKIE: Shape<CookieOptions> = {
+  name: matching(/^__Host-[\w.-]{1,57}$/, "__Host- and 1 to 57 letters, digits, _, . or -"),
+  sameSite: oneOf({ lax: true, strict: true, none: true }),
+  persistent: callback(),
+  recoveryPath: matching(/^\/[\w./~-]{1,255}$/, "a path of 2 to 256 characters"),
+};
+
+/** The cookies of a session: its token, the CSRF token that scripts read, and its recovery token. */
+export type CookieKind = "session" | "csrf" | "recovery";
+
+/** The longest life that browsers give a cookie, in seconds (RFC 6265bis, 5.5). */
+const MAX_AGE_MAX = 400 * 86_400;
+
+const cookieValue = matching(/^[\w.-]{1,256}$/, "a token");
+
+/** Reads a `Cookie` header, and makes the values of `Set-Cookie`. */
+export class SessionCookies {
+  readonly #cookies: Readonly<Record<CookieKind, Omit<SetCookie, "value">>>;
+  readonly #isPersistent: (session: Session) => boolean;
+
+  /** Throws `InvalidArgumentError` for an option that is unknown or would weaken a cookie. */
+  constructor(given: CookieOptions = {}) {
+    const options = readOptions(given, COOKIE);
+    const { name = "__Host-session", sameSite = "lax", recoveryPath = "/" } = options;
+    const session = { name, sameSite, path: "/", secure: true, httpOnly: true };
+    this.#isPersistent = options.persistent ?? (() => true);
+    this.#cookies = {
+      session,
+      csrf: { ...session, name: `${name}-csrf`, httpOnly: false },
+      // The prefix __Host- allows no path.
+      recovery: {
+        ...session,
+        name: `${name.replace("__Host-", "__Secure-")}-recovery`,
+        path: recoveryPath,
+        sameSite: "strict",
+      },
+    };
+  }
+
+  /** Returns the name of a cookie. */
+  nameOf(kind: CookieKind = "session"): string {
+    return this.#cookies[kind].name;
+  }
+
+  /** Returns the value of a cookie; undefined if it is missing or empty. */
+  read(header: string | null | undefined, kind: CookieKind = "session"): string | undefined {
+    return readCookie(header, this.nameOf(kind));
+  }
+
+  /** Sets a cookie, for a session as the call that made the token returned it. */
+  set(token: TokenLike, session: Session, kind: CookieKind = "session"): string {
+    // All three instants are the store's, so the clock of this machine plays no part.
+    const nowMs = Math.max(session.lastSeenAtMs, session.updatedAtMs);
+    const seconds = Math.ceil((session.absoluteExpiresAtMs - nowMs) / 1_000);
+    return stringifySetCookie({
+      ...this.#cookies[kind],
+      value: cookieValue(Token.charactersOf(token), "token"),
+      ...(this.#isPersistent(session) && { maxAge: Math.min(seconds, MAX_AGE_MAX) }),
+    });
+  }
+
+  /** Clears a cookie. */
+  clear(kind: CookieKind = "session"): string {
+    return stringifySetCookie({ ...this.#cookies[kind], value: "", maxAge: 0 });
+  }
+}
+
+/** Returns the first cookie of a name; undefined if it is missing or empty. */
+export function readCookie(header: string | null | undefined, name: string): string | undefined {
+  const value = parseCookie(header ?? "")[name];
+  return value === "" ? undefined : value;
+}
+
+/** Returns the token in an `Authorization` header. Credentials of other systems are none. */
+export function readBearerToken(header: string | null | undefined): string | undefined {
+  if (header?.slice(0, 7).toLowerCase() !== "bearer ") return undefined;
+  const credentials = header.slice(7).trim();
+  return credentials.startsWith("cc1_") ? credentials : undefined;
+}
