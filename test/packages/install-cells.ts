@@ -7,6 +7,7 @@ import { ROOT } from "../support/child.js";
 import type { Cell } from "./cell.js";
 import { documentedLines } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";
+import { runExpressExample } from "./readme-cells.js";
 import { type Sandbox, shell } from "./sandbox.js";
 
 /** B-21. */
@@ -74,6 +75,7 @@ async function lowestOfSdk(sandbox: Sandbox): Promise<string> {
     project,
     program({ entries: SDK_ENTRIES, address: await sandbox.authority() }),
   );
+  await runExpressExample(sandbox, project);
   return `one copy of each: ${own}`;
 }
 

@@ -2,6 +2,9 @@ import assert from "node:assert/strict";
 
 import { Redis } from "ioredis";
 
+import { startProcess } from "../support/child.js";
+import { eventually } from "../support/eventually.js";
+import { freePort } from "../support/free-port.js";
 import { startRedisServer } from "../support/redis-server.js";
 import type { Cell } from "./cell.js";
 import { documentedLines, documentedProgram } from "./documents.js";
@@ -11,6 +14,7 @@ import { type Sandbox, shell } from "./sandbox.js";
 export const README_CELLS: readonly Cell[] = [
   { name: "README: the snippet", isCore: true, run: snippet },
   { name: "README: the snippet, on Redis", isCore: true, run: snippetOnRedis },
+  { name: "README: the Express example", isCore: true, run: express },
 ];
 
 async function snippet(sandbox: Sandbox, redisUrl?: string): Promise<void> {
@@ -32,5 +36,36 @@ async function snippetOnRedis(sandbox: Sandbox): Promise<void> {
   } finally {
     redis.disconnect();
     await server.stop();
+  }
+}
+
+async function express(sandbox: Sandbox): Promise<void> {
+  const project = await sandbox.project(documentedLines("install the SDK"), "npm install express");
+  await runExpressExample(sandbox, project);
+}
+
+/** Starts the README's Express example in a project, logs in and out. Throws at a wrong answer. */
+export async function runExpressExample(sandbox: Sandbox, project: string): Promise<void> {
+  const code = documentedProgram("express", await sandbox.authority());
+  const port = await freePort();
+  const files = { "app.mjs": code.replace("listen(3000", `listen(${port}`) };
+  const app = startProcess("node", [`${await sandbox.folderWith(files, project)}/app.mjs`]);
+  async function ask(method: string, path: string, cookie = ""): Promise<Response> {
+    assert(!app.hasEnded, app.stderr);
+    return await fetch(`http://127.0.0.1:${port}${path}`, { method, headers: { cookie } });
+  }
+  try {
+    assert.equal((await eventually(() => ask("GET", "/me"))).status, 401);
+    const login = await ask("POST", "/login");
+    assert.equal(login.status, 204);
+    const cookie = login.headers
+      .getSetCookie()
+      .map((line) => line.split(";")[0])
+      .join("; ");
+    assert.equal(await (await ask("GET", "/me", cookie)).text(), '"ada"');
+    assert.equal((await ask("POST", "/logout", cookie)).status, 204);
+    assert.equal((await ask("GET", "/me", cookie)).status, 401);
+  } finally {
+    await app.kill();
   }
 }

@@ -1,4 +1,5 @@
 import type { Cell } from "./cell.js";
+import { documentedProgram } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram } from "./program.js";
 
 const VERSIONS = { "5.4": "5.4.5", "5.9": "5.9.3", "6": "6.0.3", "7": "7.1.2" };
@@ -54,6 +55,8 @@ function compiled(line: string, version: string, setting: Setting): Cell {
         "package.json": JSON.stringify({ type }),
         "tsconfig.json": JSON.stringify({ compilerOptions }),
         "app.ts": program({ entries: ALL_ENTRIES }) + TYPE_CHECKS,
+        // Compiled only: the adapter has to add its types to those of Express.
+        "web.ts": documentedProgram("express", "unused"),
       });
       await runProgram("tsc\nnode app.js", folder, [await sandbox.tool(`typescript@${version}`)]);
     },
