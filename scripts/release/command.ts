@@ -17,7 +17,9 @@ interface Ended {
 
 /** Runs a command that may fail, in the folder `cwd`. */
 export async function attempt([program, ...args]: Command, cwd: string): Promise<Ended> {
-  const options = { cwd, timeout: TIMEOUT_MS, maxBuffer: OUTPUT_BYTES_MAX };
+  // Under `npm run --silent`, npm would inherit the silence and fail without a reason.
+  const env = { ...process.env, npm_config_loglevel: "warn" };
+  const options = { cwd, env, timeout: TIMEOUT_MS, maxBuffer: OUTPUT_BYTES_MAX };
   return await new Promise((resolve) => {
     execFile(program, args, options, (error, stdout) => {
       resolve({ stdout, failure: error === null ? undefined : `${error.message}\n${stdout}` });

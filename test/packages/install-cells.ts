@@ -24,7 +24,7 @@ const SERVER = documentedLines("install the server");
 export const INSTALL_CELLS: readonly Cell[] = [
   { name: "install: files and links", isCore: true, run: filesAndLinks },
   { name: "install: the SDK alone", isCore: true, run: sdkAlone },
-  { name: "install: the SDK's lowest peers", isCore: true, run: lowestOfSdk },
+  { name: "install: the SDK's lowest peers", run: lowestOfSdk },
   { name: "install: the server's lowest ranges", run: lowestOfServer },
   { name: "install: the server beside another grpc-js", run: besideAnotherGrpc },
 ];
