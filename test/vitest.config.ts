@@ -65,6 +65,8 @@ const FOREIGN_PROJECTS = [redisProject("foreign", ["foreign/**/*.test.ts"])];
 /** The projects of the runs that have a mode. */
 const PROJECTS_OF: Readonly<Record<string, TestProjectConfiguration[]>> = {
   quick: QUICK_PROJECTS,
+  // It needs Chromium, which `npm test` may not ask for.
+  example: [project("example", ["examples/**/*.test.ts"])],
   foreign: FOREIGN_PROJECTS,
   stores: STORES_PROJECTS,
   model: [modelProject(true)],

@@ -1,0 +1,85 @@
+import type { SessionClient } from "@coatcheck/client";
+import { type Request, Router } from "express";
+
+import { html } from "./html.js";
+import { field, Problem } from "./http.js";
+import { form, page, warning } from "./layout.js";
+import type { Users } from "./users.js";
+
+/** The shortest password that NIST SP 800-63B-4 allows where it alone logs a user in. */
+const LENGTH_MIN = 15;
+
+const WHY = {
+  reason: "credential-change",
+  initiatingEntity: "user",
+  reasonUser: "Your password was changed. Please log in again.",
+} as const;
+
+/** Makes the routes of the account page and its change of password. */
+export function accountRoutes(sessions: SessionClient, users: Users): Router {
+  const routes = Router();
+
+  routes.get("/account", async (req, res) => {
+    const { subject } = await req.coatcheck.require();
+    res.send(accountPage(req, subject));
+  });
+
+  routes.post("/account", async (req, res) => {
+    const { subject, sessionId } = await req.coatcheck.require();
+    if (field(req, "new").length < LENGTH_MIN) {
+      res.status(400).send(accountPage(req, subject, "The new password is too short."));
+      return;
+    }
+    if ((await users.checkPassword(subject, field(req, "current"))) === undefined) {
+      res.status(400).send(accountPage(req, subject, "The current password is wrong."));
+      return;
+    }
+    // The rotation comes first: in an outage it fails, and nothing has changed. The revocation comes
+    // last, when the old password can start no more sessions.
+    await req.coatcheck.rotate({ trigger: "credential-change" });
+    await users.setPassword(subject, field(req, "new"));
+    await sessions.revokeSubject(subject, { ...WHY, exceptSessionId: sessionId }).catch(() => {
+      throw new Problem(
+        503,
+        "Your password was changed, but other devices may still be logged in. Please log them out under Devices.",
+      );
+    });
+    res.redirect(303, "/account?done=password");
+  });
+
+  return routes;
+}
+
+function accountPage(req: Request, subject: string, message = ""): string {
+  const fields = html` <input hidden autocomplete="username" value="${subject}" />
+    <label
+      >Current password
+      <input name="current" type="password" autocomplete="current-password" required
+    /></label>
+    <label
+      >New password <small>At least ${LENGTH_MIN} characters</small>
+      <input
+        name="new"
+        type="password"
+        minlength="${LENGTH_MIN}"
+        autocomplete="new-password"
+        required
+    /></label>
+    <button>Change password</button>`;
+  return page(
+    req,
+    `Hello, ${subject}`,
+    html`<div class="columns">
+      <section>
+        <h2>Live feed</h2>
+        <p>Log out in another tab, and it ends here.</p>
+        <p id="feed-state" role="status">Connecting…</p>
+        <p id="feed"></p>
+      </section>
+      <section>
+        <h2>Password</h2>
+        ${warning(message)}${form(req, "/account", fields)}
+      </section>
+    </div>`,
+  );
+}

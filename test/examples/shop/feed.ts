@@ -1,0 +1,23 @@
+import type { Request, Response } from "express";
+
+/** Sends server-sent events until the session ends, at whichever instance that happens. */
+export function feed(req: Request, res: Response): void {
+  const { signal } = req.coatcheck.follow();
+  res.writeHead(200, { "content-type": "text/event-stream" });
+
+  function send(): void {
+    // A browser that does not read misses events, so none pile up here.
+    if (res.writableNeedDrain) return;
+    res.write(`data: The shop's clock says ${new Date().toISOString().slice(11, 19)} UTC.\n\n`);
+  }
+  function stop(): void {
+    clearInterval(timer);
+    res.end();
+  }
+
+  const timer = setInterval(send, 1_000);
+  signal.addEventListener("abort", stop);
+  res.on("close", stop);
+  if (signal.aborted || res.destroyed) stop();
+  else send();
+}

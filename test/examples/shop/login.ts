@@ -1,0 +1,67 @@
+import Bowser from "bowser";
+import { type Request, Router } from "express";
+
+import { html } from "./html.js";
+import { field, ownPage } from "./http.js";
+import { form, page, warning } from "./layout.js";
+import type { Users } from "./users.js";
+
+/** Makes the routes from a password to a cookie, and back. */
+export function loginRoutes(users: Users): Router {
+  const routes = Router();
+
+  routes.get("/login", (req, res) => res.send(loginPage(req, "/")));
+
+  routes.post("/login", async (req, res) => {
+    const subject = field(req, "name");
+    const next = ownPage(field(req, "next"));
+    const credential = await users.checkPassword(subject, field(req, "password"));
+    if (credential === undefined) {
+      res.status(400).send(loginPage(req, next, "The name or the password is wrong."));
+      return;
+    }
+    // The cart moves into the new session, and the visitor's token ends.
+    await req.coatcheck.login({ subject, aal: 1, amr: ["pwd"], device: { name: deviceName(req) } });
+    // A change of password since the check has ended all sessions but this late one.
+    if (!users.isCurrent(subject, credential)) await req.coatcheck.logout();
+    res.redirect(303, next);
+  });
+
+  routes.post("/logout", async (req, res) => {
+    await req.coatcheck.logout();
+    res.redirect(303, "/");
+  });
+
+  return routes;
+}
+
+function deviceName(req: Request): string {
+  // It is cut, because the parser's patterns are slow on long texts.
+  const userAgent = req.get("user-agent")?.slice(0, 256) ?? "";
+  if (userAgent === "") return "";
+  const { browser, os } = Bowser.parse(userAgent);
+  return [browser.name, os.name].filter(Boolean).join(" on ");
+}
+
+/** Makes the login form, which leads on to the page `next`. */
+export function loginPage(req: Request, next: string, message = ""): string {
+  const fields = html` <input type="hidden" name="next" value="${next}" />
+    <label
+      >Name
+      <input
+        name="name"
+        value="${field(req, "name")}"
+        autocomplete="username"
+        autocapitalize="none"
+        required
+    /></label>
+    <label
+      >Password <input name="password" type="password" autocomplete="current-password" required
+    /></label>
+    <button>Log in</button>`;
+  return page(
+    req,
+    "Log in",
+    html`<section class="narrow">${warning(message)}${form(req, "/login", fields)}</section>`,
+  );
+}

@@ -1,0 +1,38 @@
+// Starts the shop with an authority of its own. Both forget everything when the process ends.
+
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import type { AddressInfo } from "node:net";
+
+import { createSessionClient } from "@coatcheck/client";
+import { startTestAuthority } from "@coatcheck/server/testing";
+
+import { Users } from "./users.js";
+import { createShop } from "./app.js";
+
+const authority = await startTestAuthority();
+const sessions = createSessionClient({
+  target: authority.address,
+  credentials: "plaintext", // loopback only; leave it out for TLS
+  tenantId: "acme",
+  clientName: "shop",
+});
+await sessions.ready();
+
+const users = new Users();
+const password = randomBytes(8).toString("hex");
+const authenticator = await users.add("ada", password);
+
+const shop = createShop(sessions, users, randomBytes(32).toString("hex"));
+const server = shop.listen(Number(process.env["PORT"] ?? 3000), "127.0.0.1");
+await once(server, "listening");
+
+process.stdout.write(`
+  Shop      http://localhost:${(server.address() as AddressInfo).port}
+  Name      ada
+  Password  ${password}
+
+A payment asks for a one-time code. Press Enter here to get one,
+or give an authenticator app the key ${authenticator.secret.base32}
+`);
+process.stdin.on("data", () => process.stdout.write(`  Code      ${authenticator.generate()}\n`));

@@ -1,0 +1,89 @@
+import { randomBytes, scrypt, timingSafeEqual } from "node:crypto";
+
+import { TOTP } from "otpauth";
+import { RateLimiterMemory } from "rate-limiter-flexible";
+
+import { Problem } from "./http.js";
+
+/** One of the settings in OWASP's cheat sheet on password storage. It takes 16 MiB. */
+const SCRYPT = { N: 2 ** 14, r: 8, p: 5 };
+
+interface Credential {
+  readonly salt: Buffer;
+  readonly hash: Buffer;
+}
+
+interface Account {
+  credential: Credential;
+  readonly totp: TOTP;
+  /** The period of the last code that was accepted. No code is accepted twice. */
+  spentPeriod: number;
+}
+
+/** The stand-in for your database of users. Coatcheck knows nothing of passwords. */
+export class Users {
+  readonly #users = new Map<string, Account>();
+  /** Five wrong guesses in 15 minutes: without a limit, six digits are soon found. */
+  readonly #guesses = new RateLimiterMemory({ points: 5, duration: 15 * 60 });
+
+  /** Adds a user, and returns what goes into their authenticator app. */
+  async add(name: string, password: string): Promise<TOTP> {
+    const totp = new TOTP({ issuer: "Coat shop", label: name });
+    this.#users.set(name, { credential: await derive(password), totp, spentPeriod: 0 });
+    return totp;
+  }
+
+  /** Returns the credential that a password matches. An unknown name takes as long as a known one. */
+  async checkPassword(name: string, password: string): Promise<Credential | undefined> {
+    await this.#countGuess(`password ${name}`);
+    const credential = this.#users.get(name)?.credential;
+    const { hash } = await derive(password, credential?.salt);
+    if (credential === undefined || !timingSafeEqual(hash, credential.hash)) return undefined;
+    await this.#guesses.delete(`password ${name}`);
+    return credential;
+  }
+
+  /** True unless the password was changed after `checkPassword` read it. */
+  isCurrent(name: string, credential: Credential): boolean {
+    return this.#users.get(name)?.credential === credential;
+  }
+
+  async setPassword(name: string, password: string): Promise<void> {
+    this.#get(name).credential = await derive(password);
+  }
+
+  /** True for a one-time code that is right and was not used before. */
+  async spendCode(name: string, code: string): Promise<boolean> {
+    await this.#countGuess(`code ${name}`);
+    const account = this.#get(name);
+    const timestamp = Date.now();
+    const drift = /^\d{6}$/.test(code) ? account.totp.validate({ token: code, timestamp }) : null;
+    if (drift === null) return false;
+    const period = account.totp.counter({ timestamp }) + drift;
+    if (period <= account.spentPeriod) return false;
+    account.spentPeriod = period;
+    await this.#guesses.delete(`code ${name}`);
+    return true;
+  }
+
+  #get(name: string): Account {
+    const account = this.#users.get(name);
+    if (account === undefined) throw new Problem(403, "You have no account in this shop.");
+    return account;
+  }
+
+  async #countGuess(key: string): Promise<void> {
+    await this.#guesses.consume(key).catch(() => {
+      throw new Problem(429, "Too many wrong attempts. Please try again in 15 minutes.");
+    });
+  }
+}
+
+function derive(password: string, salt: Buffer = randomBytes(16)): Promise<Credential> {
+  return new Promise((resolve, reject) => {
+    scrypt(password.normalize("NFC"), salt, 32, SCRYPT, (error, hash) => {
+      if (error === null) resolve({ salt, hash });
+      else reject(error);
+    });
+  });
+}
