@@ -136,6 +136,7 @@ describe("the shop, in Chromium", () => {
     await press(other, "Log out");
 
     await tab.getByText("The feed has ended").waitFor();
+    expect(await tab.innerText("body")).not.toContain("ada");
     await photograph(tab, "feed-ended");
     expect(await tab.context().cookies()).toEqual([]);
   });

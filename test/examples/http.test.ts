@@ -8,12 +8,9 @@ import { PASSWORD, startTwoShops } from "./two-shops.js";
 
 const NEW_PASSWORD = "a longer and newer one";
 
-/** Waits until an instance has heard that a token is dead, and returns the page that says so. */
-async function loggedOut(shopper: Shopper, origin: string): Promise<string> {
-  return await eventually(async () => {
-    const response = await shopper.send(`${origin}/me`);
-    return response.status === 401 && (await response.text());
-  });
+/** Waits until an instance has heard that a token is dead. */
+async function loggedOut(shopper: Shopper, origin: string): Promise<void> {
+  await eventually(async () => (await shopper.status(`${origin}/me`)) === 401);
 }
 
 describe("the shop, over two instances", () => {

@@ -51,21 +51,24 @@ export function accountRoutes(sessions: SessionClient, users: Users): Router {
 }
 
 function accountPage(req: Request, subject: string, message = ""): string {
-  const fields = html` <input hidden autocomplete="username" value="${subject}" />
-    <label
-      >Current password
-      <input name="current" type="password" autocomplete="current-password" required
-    /></label>
-    <label
-      >New password <small>At least ${LENGTH_MIN} characters</small>
+  const fields = html`
+    <input hidden autocomplete="username" value="${subject}" />
+    <label>
+      Current password
+      <input name="current" type="password" autocomplete="current-password" required />
+    </label>
+    <label>
+      New password <small>At least ${LENGTH_MIN} characters</small>
       <input
         name="new"
         type="password"
         minlength="${LENGTH_MIN}"
         autocomplete="new-password"
         required
-    /></label>
-    <button>Change password</button>`;
+      />
+    </label>
+    <button>Change password</button>
+  `;
   return page(
     req,
     `Hello, ${subject}`,

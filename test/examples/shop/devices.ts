@@ -19,19 +19,7 @@ export function deviceRoutes(sessions: SessionClient): Router {
     const { subject } = await req.coatcheck.require();
     // One page has them all: the default policy allows a user three sessions.
     const { sessions: own } = await sessions.list(subject);
-    const endOthers = html`<button>Log out everywhere but here</button>`;
-    res.send(
-      page(
-        req,
-        "My devices",
-        html`<section>
-          <ul>
-            ${own.map((session) => deviceView(req, session))}
-          </ul>
-          ${form(req, "/devices/end-others", endOthers)}
-        </section>`,
-      ),
-    );
+    res.send(devicesPage(req, own));
   });
 
   routes.post("/devices/:sessionId/end", async (req, res) => {
@@ -52,6 +40,16 @@ export function deviceRoutes(sessions: SessionClient): Router {
   });
 
   return routes;
+}
+
+function devicesPage(req: Request, own: readonly Session[]): string {
+  const content = html`<section>
+    <ul>
+      ${own.map((session) => deviceView(req, session))}
+    </ul>
+    ${form(req, "/devices/end-others", html`<button>Log out everywhere but here</button>`)}
+  </section>`;
+  return page(req, "My devices", content);
 }
 
 function deviceView(req: Request, { sessionId, device, lastSeenAtMs }: Session): Html {

@@ -45,20 +45,23 @@ function deviceName(req: Request): string {
 
 /** Makes the login form, which leads on to the page `next`. */
 export function loginPage(req: Request, next: string, message = ""): string {
-  const fields = html` <input type="hidden" name="next" value="${next}" />
-    <label
-      >Name
+  const fields = html`
+    <input type="hidden" name="next" value="${next}" />
+    <label>
+      Name
       <input
         name="name"
         value="${field(req, "name")}"
         autocomplete="username"
         autocapitalize="none"
         required
-    /></label>
-    <label
-      >Password <input name="password" type="password" autocomplete="current-password" required
-    /></label>
-    <button>Log in</button>`;
+      />
+    </label>
+    <label>
+      Password <input name="password" type="password" autocomplete="current-password" required />
+    </label>
+    <button>Log in</button>
+  `;
   return page(
     req,
     "Log in",

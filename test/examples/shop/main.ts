@@ -7,8 +7,8 @@ import type { AddressInfo } from "node:net";
 import { createSessionClient } from "@coatcheck/client";
 import { startTestAuthority } from "@coatcheck/server/testing";
 
-import { Users } from "./users.js";
 import { createShop } from "./app.js";
+import { Users } from "./users.js";
 
 const authority = await startTestAuthority();
 const sessions = createSessionClient({

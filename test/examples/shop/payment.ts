@@ -57,20 +57,23 @@ export function paymentRoutes(sessions: SessionClient, users: Users): Router {
 
 /** Makes the form that asks for the second factor. */
 export function confirmPage(req: Request, message = ""): string {
-  const fields = html` <p>Before you pay, enter the six digits from your authenticator app.</p>
-    <label
-      >One-time code
+  const fields = html`
+    <p>Before you pay, enter the six digits from your authenticator app.</p>
+    <label>
+      One-time code
       <input
         name="code"
         inputmode="numeric"
         pattern="[0-9]{6}"
         autocomplete="one-time-code"
         required
-    /></label>
-    <button>Confirm</button>`;
+      />
+    </label>
+    <button>Confirm</button>
+  `;
   return page(
     req,
-    "Confirm that it is you",
+    "Is it really you?",
     html`<section class="narrow">${warning(message)}${form(req, "/confirm", fields)}</section>`,
   );
 }

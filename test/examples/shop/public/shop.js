@@ -31,6 +31,9 @@ async function resume() {
   if (refusal === undefined || refusal.code === "rotated") return listen();
   show("warning", `The feed has ended. ${refusal.message}`);
   feed.innerHTML = '<a class="button" href="/account">Log in</a>';
+  document.querySelector("h1").textContent = document.title = "You are logged out";
+  document.querySelector("nav").remove();
+  document.querySelector(".columns").replaceWith(state, feed);
 }
 
 function show(kind, text) {
