@@ -48,7 +48,7 @@ export interface FetchSessions extends Middleware {
 /** Makes the adapter for the Fetch API. Throws `InvalidArgumentError` for a wrong option. */
 export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): FetchSessions {
   const {
-    onRefusal = (refusal) => refusal.getResponse(),
+    onRefusal = (refusal: SessionRefusal) => refusal.getResponse(),
     onError = logAndFail,
     ...options
   } = given;

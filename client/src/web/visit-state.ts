@@ -14,6 +14,7 @@ import { readBearerToken, readCookie } from "./session-cookies.js";
 const PASSING: ReadonlySet<FailureReason> = new Set([
   "unreachable",
   "timeout",
+  "cancelled",
   "closed",
   "unusable-reply",
   "too-many-calls",

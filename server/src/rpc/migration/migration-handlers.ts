@@ -19,7 +19,7 @@ export function createMigrationHandlers(
   environment: SessionEnvironment,
   calls: CallEnvironment,
 ): Pick<SessionServiceServer, MigrationMethod> {
-  const rules = timedRules(() => calls.clock.wallMs()).create;
+  const rules = timedRules(() => environment.clock.wallMs()).create;
   function failed(error: unknown): ImportResult {
     const told = explain(error, SessionServiceService.importSessions.path, calls.log);
     return ImportResult.create({ error: toRpcStatus(told) });

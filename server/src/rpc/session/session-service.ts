@@ -72,8 +72,8 @@ export function createSessionService(
   environment: SessionEnvironment,
   calls: CallEnvironment,
 ): SessionHandlers {
-  const rules = timedRules(() => calls.clock.wallMs());
-  const tenantRules = revokeTenantRules(() => calls.clock.wallMs());
+  const rules = timedRules(() => environment.clock.wallMs());
+  const tenantRules = revokeTenantRules(() => environment.clock.wallMs());
   const batchPath = SessionServiceService.batchValidateSessions.path;
   return {
     createSession: unary(calls, async (request, context) => {

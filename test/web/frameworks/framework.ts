@@ -1,0 +1,74 @@
+import { once } from "node:events";
+import { Agent, type IncomingMessage, request, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+
+import type { SessionClient } from "@coatcheck/client";
+import type { GateOptions, RequestSession, Rule } from "@coatcheck/client/http";
+
+/** The routes that require a session. `open` requires none, and `feed` is a user's stream. */
+export const RULES = {
+  user: {},
+  strong: { minAal: 2, maxAuthAgeMs: 60_000 },
+} satisfies Record<string, Rule>;
+
+/** The cookie that every handler sets in its framework's way, which replaces those before. */
+export const OWN_COOKIE = "theme=dark";
+
+/** The application that each framework serves. */
+export interface Application {
+  readonly sessions: SessionClient;
+  readonly options: GateOptions<unknown>;
+  /** Runs the handler that the header `x-handler` names, and returns the body. */
+  readonly handle: (coatcheck: RequestSession, name: unknown) => Promise<string>;
+}
+
+export interface Sent {
+  readonly method: string;
+  readonly route: keyof typeof RULES | "open" | "feed";
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | undefined;
+}
+
+/** A response that has begun, in the terms of HTTP. */
+export interface Begun {
+  readonly status: number;
+  readonly cookies: readonly string[];
+  readonly retryAfter: string | undefined;
+  readonly cacheControl: string | undefined;
+  readonly body: Promise<string>;
+  readonly hangUp: () => void;
+}
+
+/** An application on a port. */
+export interface Served {
+  readonly send: (sent: Sent) => Promise<Begun>;
+  readonly close: () => void;
+}
+
+export type Framework = (application: Application) => Promise<Served>;
+
+/** Puts a server on a free port. */
+export async function serve(server: Server): Promise<Served & { port: number }> {
+  server.keepAliveTimeout = 0;
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const agent = new Agent({ keepAlive: true });
+  return {
+    port,
+    async send({ method, route, headers, body }) {
+      const sent = request({ host: "127.0.0.1", port, agent, method, headers, path: `/${route}` });
+      const [response] = (await once(sent.end(body), "response")) as [IncomingMessage];
+      return {
+        status: response.statusCode ?? 0,
+        cookies: response.headers["set-cookie"] ?? [],
+        retryAfter: response.headers["retry-after"],
+        cacheControl: response.headers["cache-control"],
+        body: response.toArray().then((parts) => parts.join(""), String),
+        hangUp: () => response.destroy(),
+      };
+    },
+    close() {
+      server.close().closeAllConnections();
+    },
+  };
+}

@@ -1,0 +1,72 @@
+import { CsrfTokens, SessionCookies } from "@coatcheck/client/cookies";
+import { coatcheck } from "@coatcheck/client/express";
+import { describe, expect, it } from "vitest";
+
+import { onNode } from "./frameworks/http.js";
+import { connect, openSite } from "./site.js";
+
+describe("an adapter", () => {
+  it.for<[string, unknown]>([
+    ["cookie.name", { cookie: { name: "session" } }],
+    ["cookie.name", { cookie: { name: "__Host-a; Domain=example" } }],
+    ["cookie.secure", { cookie: { secure: false } }],
+    ["cookie.httpOnly", { cookie: { httpOnly: false } }],
+    ["cookie.domain", { cookie: { domain: "example" } }],
+    ["csrf.secrets", { csrf: { secrets: undefined } }],
+    ["csrf.secrets", { csrf: { secrets: ["short"] } }],
+    ["csrf.trustedOrigins", { csrf: { trustedOrigins: ["null"] } }],
+    ["rotation.everyMs", { rotation: {} }],
+    ["rotation.everyMs", { rotation: { everyMs: 900 } }],
+    ["imported.idOf", { imported: { name: "sid" } }],
+  ])("is not made with a weak or wrong %s (S-48)", ([option, options]) => {
+    expect(() => coatcheck(connect("127.0.0.1:1"), options as never)).toThrow(
+      `Cannot use ${option}:`,
+    );
+  });
+
+  it.for([{ minAAL: 2 }, { minAal: undefined }, { audienceClientIds: [] }])(
+    "takes no rule that would check nothing: %o",
+    (rule) => {
+      expect(() => coatcheck(connect("127.0.0.1:1")).require(rule as never)).toThrow("Cannot use");
+    },
+  );
+});
+
+describe("a cookie", () => {
+  it("has the name, SameSite and persistence that were chosen, and no other value than a token", async () => {
+    const { sessions } = await openSite(onNode);
+    const { token, session } = await sessions.create({ subject: "ada" });
+    const cookies = new SessionCookies({
+      name: "__Host-Http-id",
+      sameSite: "strict",
+      persistent: ({ policy }) => policy === "remember-me",
+    });
+
+    expect(cookies.set(token, session)).toBe(
+      `__Host-Http-id=${token.reveal()}; Path=/; HttpOnly; Secure; SameSite=Strict`,
+    );
+    expect(cookies.clear()).toBe(
+      "__Host-Http-id=; Max-Age=0; Path=/; HttpOnly; Secure; SameSite=Strict",
+    );
+    expect(() => cookies.set("a".repeat(5_000), session)).toThrow("Cannot use token");
+  });
+
+  it.for([
+    "__host-session=x",
+    "\u00a0__Host-session=x",
+    "%5F_Host-session=x",
+    "a=b,__Host-session=x",
+  ])("is not read under a name that a subdomain could set: %s", (header) => {
+    expect(new SessionCookies().read(header)).toBeUndefined();
+  });
+});
+
+describe("a CSRF token", () => {
+  it("is good while its secret is listed", () => {
+    const [old, next] = ["o".repeat(32), "n".repeat(32)];
+    const issued = new CsrfTokens([old]).issue("id");
+
+    expect(new CsrfTokens([next, old]).verify("id", issued)).toBe(true);
+    expect(new CsrfTokens([next]).verify("id", issued)).toBe(false);
+  });
+});

@@ -1,0 +1,47 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+
+import { coatcheck } from "@coatcheck/client/http";
+import { expect, it, onTestFinished } from "vitest";
+import { WebSocket, WebSocketServer } from "ws";
+
+import { serve } from "./frameworks/framework.js";
+import { onNode } from "./frameworks/http.js";
+import { connect, openSite } from "./site.js";
+
+it("opens a WebSocket for a user's own page alone, and ends it at a logout elsewhere (S-61)", async () => {
+  const { browser, authority } = await openSite(onNode);
+  const auth = coatcheck(connect(authority.address));
+  const sockets = new WebSocketServer({ noServer: true });
+  const server = createServer().on("upgrade", (request, socket, head: Buffer) => {
+    auth.upgrade(request, socket).then(
+      (admitted) => {
+        if (admitted === undefined) return;
+        sockets.handleUpgrade(request, socket, head, (ws) => {
+          admitted.follow().signal.addEventListener("abort", () => {
+            ws.close(4001);
+          });
+        });
+      },
+      () => socket.destroy(),
+    );
+  });
+  const { port, close } = await serve(server);
+  onTestFinished(close);
+  function dial(origin = `http://127.0.0.1:${port}`): WebSocket {
+    return new WebSocket(`ws://127.0.0.1:${port}`, {
+      origin,
+      headers: { cookie: `__Host-session=${browser.token}` },
+    });
+  }
+
+  await expect(once(dial(), "open")).rejects.toThrow("401");
+  await browser.logIn();
+  await expect(once(dial("https://evil.example"), "open")).rejects.toThrow("403");
+  const own = dial();
+  await once(own, "open");
+  const closed = once(own, "close");
+  await browser.post((c) => c.logout());
+
+  expect((await closed)[0]).toBe(4001);
+});
