@@ -70,7 +70,7 @@ export async function openSite(
   return { authority, clock, sessions, browser: new Browser([served]) };
 }
 
-export function connect(target: string, clock = systemClock): SessionClient {
+export function connect(target: string, clock = systemClock, serviceKey?: string): SessionClient {
   const names = { tenantId: "acme", clientName: "shop" };
   const sessions = createSessionClient({
     target,
@@ -78,6 +78,7 @@ export function connect(target: string, clock = systemClock): SessionClient {
     ...names,
     clock,
     deadlineMs: 30_000,
+    ...(serviceKey !== undefined && { serviceKey }),
   });
   onTestFinished(() => sessions.close());
   return sessions;

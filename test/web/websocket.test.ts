@@ -45,3 +45,19 @@ it("opens a WebSocket for a user's own page alone, and ends it at a logout elsew
 
   expect((await closed)[0]).toBe(4001);
 });
+
+it("answers a handshake for an unknown tenant, where a rejection would end the process", async () => {
+  const warnings: string[] = [];
+  const auth = coatcheck(connect("127.0.0.1:1"), {
+    tenantId: ({ headers }) => headers.host ?? "",
+    logger: { info: () => undefined, warn: (message) => warnings.push(message) },
+  });
+  const server = createServer().on("upgrade", (request, socket) => {
+    auth.upgrade(request, socket).catch(() => socket.destroy());
+  });
+  const { port, close } = await serve(server);
+  onTestFinished(close);
+
+  await expect(once(new WebSocket(`ws://127.0.0.1:${port}`), "open")).rejects.toThrow("500");
+  expect(warnings).toEqual(["a handshake failed before its handler"]);
+});

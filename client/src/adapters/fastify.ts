@@ -21,7 +21,7 @@ type Hook = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
 export interface FastifySessions extends FastifyPluginCallback {
   /**
    * Makes a hook that lets only users pass whose session meets the rule. As `onRequest` it refuses
-   * before the body is read, and takes CSRF tokens from the header alone.
+   * before the body is read and again after it, and takes CSRF tokens from the header alone.
    */
   require(rule?: Rule): Hook;
 }
@@ -33,6 +33,7 @@ export function coatcheck(
 ): FastifySessions {
   const gate = new SessionGate(sessions, options);
   const visits = new WeakMap<FastifyRequest, Visit>();
+  const rulesMet = new WeakMap<FastifyRequest, readonly Rule[]>();
 
   async function open(request: FastifyRequest, reply: FastifyReply): Promise<Visit> {
     const visit = await gate.open({
@@ -53,6 +54,10 @@ export function coatcheck(
       request.coatcheck = visit.coatcheck;
       const refusal = await refusalOf(visit, rule);
       if (refusal !== undefined) throw refusal;
+      const met = rulesMet.get(request) ?? [];
+      // The plugin's own hook runs after the body, which a sender can hold back past a revocation.
+      if (rule === undefined) for (const early of met) await visit.coatcheck.require(early);
+      else rulesMet.set(request, [...met, rule]);
     };
   }
 

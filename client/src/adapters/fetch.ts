@@ -118,8 +118,6 @@ async function open(gate: SessionGate<Request>, request: Request) {
       request.headers.get(name) ?? (name === "host" ? new URL(request.url).host : undefined),
     form: async () => await peekForm(request),
     onEnd: (listener) => {
-      // A WebSocket outlives the response to its handshake, so its handler has to close what it follows.
-      if (request.headers.has("upgrade")) return;
       if (listeners === undefined) listener();
       else listeners.push(listener);
     },
@@ -127,8 +125,13 @@ async function open(gate: SessionGate<Request>, request: Request) {
   function deliver(response: Response): Response {
     // The answer to a handshake cannot be copied.
     if (response.status < 200) return response;
-    const isStream = response.headers.get("content-type")?.startsWith("text/event-stream") === true;
-    const copy = copyResponse(response, isStream || listeners?.length !== 0 ? end : undefined);
+    // A WebSocket outlives this answer of Hono's, so its handler has to close what it follows.
+    const isUpgraded =
+      request.headers.has("upgrade") && response.status === 200 && response.body === null;
+    const mayFollow = visit.coatcheck.session !== undefined || listeners?.length !== 0;
+    const copy = copyResponse(response, mayFollow && !isUpgraded ? end : undefined);
+    // Its body may be dropped unread.
+    if (request.method === "HEAD") end();
     visit.writeHeaders(copy.headers);
     return copy;
   }

@@ -70,17 +70,13 @@ export function coatcheck(
   { rules = {}, ...options }: GrpcOptions = {},
 ): ServerInterceptor {
   const gate = new SessionGate(sessions, options);
-  const ruleOf = new Map<string, Rule | undefined>();
-  for (const [path, rule] of Object.entries(rules)) {
-    // A rule under a name that no method has would protect nothing.
-    if (!/^\/[\w.]+\/\w+$/.test(path))
-      throw new InvalidArgumentError("rules", "paths such as /shop.v1.Orders/List");
-    ruleOf.set(path, rule === "optional" ? undefined : readRule(rule));
-  }
+  const ruleOf = readRules(rules);
 
-  return ({ path }, call) => {
+  return ({ path, requestStream }, call) => {
+    const rule = ruleOf.has(path) ? ruleOf.get(path) : {};
     const ended = new AbortController();
     let unanswered: Visit | undefined;
+    let caller: RequestSession | undefined;
 
     function withCookies(metadata: Metadata): Metadata {
       const copy = metadata.clone();
@@ -96,24 +92,35 @@ export function coatcheck(
     async function admit(metadata: Metadata, next: (metadata: Metadata) => void): Promise<void> {
       const visit = await gate.open(describeCall({ path, metadata }, call, ended.signal));
       unanswered = visit;
-      const refusal = await refusalOf(visit, ruleOf.has(path) ? ruleOf.get(path) : {});
-      if (refusal !== undefined) intercepted.sendStatus(toStatus(refusal));
+      const refusal = await refusalOf(visit, rule);
+      if (refusal !== undefined) fail(refusal);
       else if (!ended.signal.aborted) {
-        admitted.set(metadata, visit.coatcheck);
+        caller = visit.coatcheck;
+        admitted.set(metadata, caller);
         next(metadata);
       }
+    }
+
+    function fail(error: unknown): void {
+      intercepted.sendStatus(toStatus(error));
+      if (error instanceof SessionRefusal) return;
+      options.logger?.warn("a call failed before its handler", { error: errorClassOf(error) });
     }
 
     const intercepted: ServerInterceptingCall = new ServerInterceptingCall(call, {
       start: (listen) => {
         listen({
           onReceiveMetadata: (metadata, next) => {
-            admit(metadata, next).catch((error: unknown) => {
-              options.logger?.warn("a call failed before its handler", {
-                error: errorClassOf(error),
-              });
-              intercepted.sendStatus(toStatus(error));
-            });
+            admit(metadata, next).catch(fail);
+          },
+          // A handler of one message starts only now, which a caller can put off past a revocation.
+          onReceiveHalfClose: (next) => {
+            if (requestStream || caller?.session === undefined) next();
+            else
+              caller
+                .require(rule ?? { allowAnonymous: true })
+                .then(next)
+                .catch(fail);
           },
           // It is called at every end of a call.
           onCancel: () => {
@@ -131,6 +138,17 @@ export function coatcheck(
     });
     return intercepted;
   };
+}
+
+function readRules(rules: Required<GrpcOptions>["rules"]): Map<string, Rule | undefined> {
+  const ruleOf = new Map<string, Rule | undefined>();
+  for (const [path, rule] of Object.entries(rules)) {
+    // A rule under a name that no method has would protect nothing.
+    if (!/^\/[\w.]+\/\w+$/.test(path))
+      throw new InvalidArgumentError("rules", "paths such as /shop.v1.Orders/List");
+    ruleOf.set(path, rule === "optional" ? undefined : readRule(rule));
+  }
+  return ruleOf;
 }
 
 function describeCall(

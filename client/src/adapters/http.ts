@@ -1,6 +1,7 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 
+import { errorClassOf } from "../base/errors.js";
 import type { SessionClient } from "../session-client.js";
 import type { GateOptions, Rule } from "../web/gate-options.js";
 import { describeRequest, sendRefusal, writeHeadersInTime } from "../web/node-http.js";
@@ -20,7 +21,7 @@ export interface HttpSessions {
     response: ServerResponse,
     rule?: Rule,
   ): Promise<RequestSession | undefined>;
-  /** Requires a session of a WebSocket's handshake, in the server's `upgrade` event. */
+  /** Requires a session of a WebSocket's handshake, in the server's `upgrade` event. Never rejects. */
   upgrade(
     request: IncomingMessage,
     socket: Duplex,
@@ -46,19 +47,28 @@ export function coatcheck(
     async upgrade(request, socket, rule = {}) {
       // Node has stopped listening, and an error that nobody hears ends the process.
       socket.on("error", () => socket.destroy());
-      const visit = await gate.open(describeRequest(request, socket));
-      // The answer is the WebSocket library's, so no cookie can be set from here on.
-      visit.writeHeaders(new Headers());
-      const refusal = await refusalOf(visit, rule);
-      if (refusal === undefined) return visit.coatcheck;
-      const head = [
-        `HTTP/1.1 ${refusal.status} ${STATUS_CODES[refusal.status] ?? ""}`,
-        ...Object.entries({ ...refusal.headers, connection: "close" }).map((pair) =>
-          pair.join(": "),
-        ),
-      ];
-      socket.end(`${head.join("\r\n")}\r\n\r\n`, () => socket.destroy());
+      try {
+        const visit = await gate.open(describeRequest(request, socket));
+        // The answer is the WebSocket library's, so no cookie can be set from here on.
+        visit.writeHeaders(new Headers());
+        const refusal = await refusalOf(visit, rule);
+        if (refusal === undefined) return visit.coatcheck;
+        refuseHandshake(socket, refusal.status, refusal.headers);
+      } catch (thrown) {
+        // No framework catches here, and a stranger's `Host` can make `tenantId` fail.
+        refuseHandshake(socket, 500, {});
+        const error = errorClassOf(thrown);
+        options?.logger?.warn("a handshake failed before its handler", { error });
+      }
       return undefined;
     },
   };
+}
+
+function refuseHandshake(socket: Duplex, status: number, headers: Record<string, string>): void {
+  const head = [
+    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}`,
+    ...Object.entries({ ...headers, connection: "close" }).map((pair) => pair.join(": ")),
+  ];
+  socket.end(`${head.join("\r\n")}\r\n\r\n`, () => socket.destroy());
 }

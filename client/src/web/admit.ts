@@ -1,9 +1,13 @@
-import { toSessionAuthorityError } from "../base/errors.js";
+import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
 import { isCrossOrigin } from "./csrf.js";
+import type { GateParts } from "./gate-parts.js";
 import { SessionRefusal } from "./refusal.js";
 import type { VisitState } from "./visit-state.js";
 
 const SAFE_METHODS = new Set(["GET", "HEAD", "OPTIONS"]);
+
+/** The gates that have told the process of a missing role. */
+const warned = new WeakSet<object>();
 
 /**
  * Does all that comes before a handler: origin, old cookie, validation, CSRF token, rotation.
@@ -65,6 +69,7 @@ async function exchange<Native>(state: VisitState<Native>, importedId: string): 
       reason === "invalid-field" || importedId === ""
         ? { kind: "invalid", outcome: "malformed" }
         : { kind: "unavailable", reason, retryAfterMs };
+    if (state.validation.kind === "unavailable") report(state.parts, "an exchange failed", reason);
   }
 }
 
@@ -94,7 +99,14 @@ async function rotate<Native>(state: VisitState<Native>): Promise<void> {
     state.adopt(rotation);
     state.cookies?.onlyWhile(state.follow());
   } catch (thrown) {
-    const { reason } = toSessionAuthorityError(thrown);
-    state.parts.options.logger?.warn("a periodic rotation failed", { reason });
+    report(state.parts, "a periodic rotation failed", toSessionAuthorityError(thrown).reason);
   }
+}
+
+/** Tells of a failure that no handler sees. A missing role lasts, so it is told without a logger too. */
+function report<Native>(parts: GateParts<Native>, message: string, reason: FailureReason): void {
+  parts.options.logger?.warn(message, { reason });
+  if (reason !== "caller-not-allowed" || warned.has(parts)) return;
+  warned.add(parts);
+  process.emitWarning(`Coatcheck: ${message}, because this service lacks the role issuer`);
 }

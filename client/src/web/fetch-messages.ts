@@ -28,7 +28,15 @@ export function copyResponse(response: Response, onEnd?: () => void): Response {
     onEnd?.();
     return new Response(body, init);
   }
-  const { readable, writable } = new TransformStream();
-  body.pipeTo(writable).then(onEnd, onEnd);
-  return new Response(readable, init);
+  const reader = (body as ReadableStream<Uint8Array>).getReader();
+  reader.closed.then(onEnd, onEnd);
+  const watched = new ReadableStream<Uint8Array>({
+    async pull(stream) {
+      const { done, value } = await reader.read();
+      if (done) stream.close();
+      else stream.enqueue(value);
+    },
+    cancel: reader.cancel.bind(reader),
+  });
+  return new Response(watched, init);
 }

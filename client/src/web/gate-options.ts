@@ -38,7 +38,7 @@ export interface GateOptions<Native> {
    * require a session answer 503; the others have none, and `validation` says why. @default "refuse"
    */
   readonly whenUnavailable?: "refuse" | "continue";
-  /** Is told of a periodic rotation that failed, which fails no request. @default none */
+  /** Is told of failures that no handler sees, such as that of a periodic rotation. @default none */
   readonly logger?: Logger;
   /** The source of time, for tests. */
   readonly clock?: Clock;

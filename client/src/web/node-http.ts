@@ -12,16 +12,23 @@ export function describeRequest(
   request: IncomingMessage,
   end: ServerResponse | Duplex,
 ): GateRequest<IncomingMessage> {
-  const { headers } = request;
+  const { headers, socket } = request;
   return {
     native: request,
     method: request.method ?? "",
-    ipAddress: request.socket.remoteAddress,
+    ipAddress: socket.remoteAddress,
     header: (name) =>
       (headers[name] ?? (name === "host" ? headers[":authority"] : undefined))?.toString(),
     onEnd: (listener) => {
-      if (end.destroyed) listener();
-      else end.once("close", listener);
+      // The response alone does not tell: one of HTTP/2 is never `destroyed`, and one that waits
+      // behind another on its connection never closes.
+      function onClose(): void {
+        end.off("close", onClose);
+        socket.off("close", onClose);
+        listener();
+      }
+      if (end.destroyed || socket.destroyed) listener();
+      else for (const closing of new Set([end, socket])) closing.once("close", onClose);
     },
   };
 }

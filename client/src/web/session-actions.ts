@@ -11,6 +11,7 @@ import type {
 import { ROTATE } from "../mutating/mutation-shapes.js";
 import { name } from "../options/kinds.js";
 import { readArgument, readOptions, type Shape } from "../options/read-options.js";
+import type { Requirements } from "../validating/validate-options.js";
 import type { Validation } from "../validating/validation.js";
 import { readRule, type Rule } from "./gate-options.js";
 import { SessionRefusal } from "./refusal.js";
@@ -54,15 +55,10 @@ export class SessionActions<Native> implements RequestSession {
 
   async require(rule?: Rule): Promise<Session> {
     const { allowAnonymous, audienceClientIds, ...requirements } = readRule(rule);
-    const state = this.#state;
     const { subject, clientId } = this.#validSession();
     if (subject === "" && allowAnonymous !== true) throw new SessionRefusal("anonymous");
     if (audienceClientIds?.includes(clientId) === false) throw new SessionRefusal("wrong-client");
-    // It is asked anew: a body that came slowly may lie between the first answer and this call.
-    const { binding, token } = state;
-    const answer = await state.sessions.validate(token, { binding, requirements, touch: false });
-    if (answer.kind !== "valid") throw state.refuse(answer);
-    return answer.session;
+    return await this.#validateAgain(requirements);
   }
 
   async ensure(options: StartOptions = {}): Promise<Session> {
@@ -88,18 +84,26 @@ export class SessionActions<Native> implements RequestSession {
         ...given,
         device: this.#deviceOf(given),
       };
-      if (session?.subject === "") {
+      if (session === undefined) return await this.#create({ ...details, subject });
+      // A session keeps its client, so another's visitor would become that client's user.
+      if (session.subject === "" && session.clientId === (parts.options.clientId ?? "")) {
         const bound = await sessions.rotate(token, {
           ...details,
           trigger: "login",
           bindSubject: subject,
         });
         if (bound.kind === "rotated") return this.#adopt(bound);
-      } else if (session !== undefined) {
+      } else {
         // As replaced, so that requests under way with the old token do not clear the new cookie.
         await sessions.revoke({ token }, { reason: "replaced" });
       }
-      return await this.#create({ ...details, subject });
+      try {
+        return await this.#create({ ...details, subject });
+      } catch (error) {
+        // The token has ended, and a cookie that is answered `rotated` is never cleared.
+        this.#forget();
+        throw error;
+      }
     });
   }
 
@@ -110,10 +114,7 @@ export class SessionActions<Native> implements RequestSession {
       if (token !== undefined && sessionIdOf(token) !== undefined)
         await sessions.revoke({ token }, why);
       if (importedId !== undefined) await sessions.revokeImported(importedId);
-      state.token = undefined;
-      state.validation = NO_TOKEN;
-      state.cookies?.clear();
-      state.cookies?.clearRecoveryToken();
+      this.#forget();
     });
   }
 
@@ -132,7 +133,9 @@ export class SessionActions<Native> implements RequestSession {
 
   async update(options: UpdateOptions): Promise<Session> {
     return await this.#change(async (state) => {
-      const { sessionId } = this.#validSession();
+      this.#validSession();
+      // The authority is told the id alone, which outlasts a rotation that cut off this token.
+      const { sessionId } = await this.#validateAgain();
       try {
         const { session } = await state.sessions.update(sessionId, {
           invalidateCaches: true,
@@ -190,6 +193,25 @@ export class SessionActions<Native> implements RequestSession {
   #validSession(): Session {
     if (this.session === undefined) throw this.#state.refuse();
     return this.session;
+  }
+
+  /** Asks anew: a body that came slowly may lie between the first answer and this call. */
+  async #validateAgain(requirements: Requirements = {}): Promise<Session> {
+    const state = this.#state;
+    const { binding, token, validation } = state;
+    const answer = await state.sessions.validate(token, { binding, requirements, touch: false });
+    if (answer.kind !== "valid") throw state.refuse(answer);
+    // A change that the handler has made meanwhile is newer.
+    if (state.validation === validation) state.validation = answer;
+    return answer.session;
+  }
+
+  #forget(): void {
+    const state = this.#state;
+    state.token = undefined;
+    state.validation = NO_TOKEN;
+    state.cookies?.clear();
+    state.cookies?.clearRecoveryToken();
   }
 
   #expectNoResponse(): void {

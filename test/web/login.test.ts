@@ -1,0 +1,30 @@
+import { describe, expect, it } from "vitest";
+
+import { onNode } from "./frameworks/http.js";
+import { openSite } from "./site.js";
+
+describe("a login", () => {
+  it("makes no user of another client out of that client's visitor", async () => {
+    const { browser, sessions } = await openSite(onNode, { clientId: "shop" });
+    const visitor = { anonymous: true, policy: "anonymous", clientId: "back-office" } as const;
+    const { token } = await sessions.create(visitor);
+    browser.store(`__Host-session=${token.reveal()}; Secure; Path=/`);
+
+    await browser.logIn();
+
+    expect(await browser.session()).toMatchObject({ subject: "ada", clientId: "shop" });
+  });
+
+  it("that fails leaves neither handler nor browser with the session that it ended", async () => {
+    const { browser } = await openSite(onNode);
+    await browser.logIn();
+
+    const { is } = await browser.post(async (c) => {
+      await expect(c.login({ subject: "bob", policy: "unheard-of" })).rejects.toMatchObject({
+        reason: "unknown-policy",
+      });
+    });
+
+    expect([is, (await browser.post((c) => c.ensure())).is]).toEqual(["200 nobody", "200"]);
+  });
+});
