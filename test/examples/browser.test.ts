@@ -5,22 +5,6 @@ import { eventually } from "../support/eventually.js";
 import { Shopper } from "./shopper.js";
 import { PASSWORD, serve, startTwoShops } from "./two-shops.js";
 
-// Playwright's types need these names. The whole DOM library would change `fetch` for all tests.
-declare global {
-  interface Node {
-    readonly nodeName: string;
-  }
-  interface HTMLElement {
-    readonly tagName: string;
-  }
-  interface SVGElement {
-    readonly tagName: string;
-  }
-  interface HTMLElementTagNameMap {
-    main: HTMLElement;
-  }
-}
-
 let browser: Browser;
 
 beforeAll(async () => {
