@@ -6,7 +6,7 @@ const TIMEOUT_MS = 600_000;
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 
 /** A program and its arguments. */
-export type Command = readonly [program: string, ...args: string[]];
+type Command = readonly [program: string, ...args: string[]];
 
 /** The end of a command. */
 interface Ended {

@@ -15,7 +15,7 @@ export const RULES = {
 export const OWN_COOKIE = "theme=dark";
 
 /** The application that each framework serves. */
-export interface Application {
+interface Application {
   readonly sessions: SessionClient;
   readonly options: GateOptions<unknown>;
   /** Runs the handler that the header `x-handler` names, and returns the body. */
