@@ -68,10 +68,10 @@ const FORBIDDEN_PACKAGES = {
     [TIMERS, "Take a Clock"],
   ],
   "server/src/cli/**/*.ts": [
-    [CLIENT, "The server never imports the client; only its probe does, to measure it"],
+    [CLIENT, "The server never imports the client; only its probe and the edge do"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
   ],
-  "server/src/cli/probe/**/*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
+  "server/src/{cli/probe,edge}/**/*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
 };
 
 /** @param {readonly (readonly string[])[]} rules */

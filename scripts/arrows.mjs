@@ -86,12 +86,13 @@ export const ARROWS = {
       ...["base", "store/redis/doctor", "store/redis", "transport", "telemetry"],
       ...["configuration", "configuration/environment", "authority"],
     ],
+    edge: ["base", "transport", "telemetry", "configuration"],
     "cli/probe": ["base", "session", "telemetry"],
     "cli/import": ["base", "store/redis/foreign", "rpc/wire"],
     "cli/operator": [
       ...["base", "store/redis/link", "store/redis/doctor", "transport", "configuration"],
       ...["configuration/environment", "rpc/wire", "audit", ".", "cli/probe"],
-      ...["store/redis/foreign", "cli/import"],
+      ...["store/redis/foreign", "cli/import", "telemetry", "edge"],
     ],
     cli: ["base", "configuration/environment", "cli/operator"],
   },
@@ -112,6 +113,6 @@ export const ARROWS = {
       ...["validating", "mutating", "following", "reporting"],
     ],
     web: ["base", "options", "validating", "mutating", "following", "."],
-    adapters: ["base", ".", "web"],
+    adapters: ["base", "options", ".", "web"],
   },
 };

@@ -30,6 +30,7 @@ COPY --from=build /coatcheck/proto/descriptors.binpb proto/descriptors.binpb
 # For `coatcheck probe` alone.
 COPY --from=build /coatcheck/client/dist client/dist
 COPY --from=build /coatcheck/server/dist server/dist
+COPY server/edge server/edge
 COPY server/lua server/lua
 
 WORKDIR /coatcheck/server

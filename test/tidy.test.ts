@@ -80,6 +80,7 @@ describe("the source", () => {
   it("reads the wall clock of a client in named places, for nothing that the authority says", () => {
     // Each measures this process against itself, but for late accepts, which decide nothing.
     const named = new Map([
+      ["client/src/adapters/assertions.ts", "the expiry of a JWT, which the edge states"],
       ["client/src/base/clock.ts", "the clock itself"],
       ["client/src/base/instant.ts", "ages, which a suspended machine's other clock would miss"],
       ["client/src/cache/entry-table.ts", "late accepts: a figure for operators"],

@@ -40,6 +40,7 @@ const PROJECTS = [
   modelProject(false),
   redisProject("contract", ["contract/**/*.test.ts"]),
   project("rpc", ["rpc/**/*.test.ts"]),
+  project("edge", ["edge/**/*.test.ts"]),
   project("web", ["web/**/*.test.ts"]),
   redisProject("redis", ["redis/**/*.test.ts"]),
   redisProject("fault", ["fault/**/*.test.ts"]),

@@ -1,7 +1,6 @@
 import { randomUUID } from "node:crypto";
 
 import {
-  type Clock,
   createSessionClient,
   type Session,
   type SessionClient,
@@ -12,6 +11,7 @@ import { startTestAuthority } from "@coatcheck/server/testing";
 import { CookieJar } from "tough-cookie";
 import { expect, onTestFinished } from "vitest";
 
+import { ShiftedClock } from "../support/shifted-clock.js";
 import {
   type Begun,
   type Framework,
@@ -31,14 +31,6 @@ type Handler = (coatcheck: RequestSession) => unknown;
 
 /** The handlers of the requests under way, by the names in their headers. */
 const handlers = new Map<unknown, Handler>();
-
-/** The system's clock, which can be put forward. */
-export class ShiftedClock implements Clock {
-  shiftMs = 0;
-  readonly monotonicMs = (): number => systemClock.monotonicMs() + this.shiftMs;
-  readonly wallMs = (): number => systemClock.wallMs() + this.shiftMs;
-  readonly setTimer = systemClock.setTimer.bind(systemClock);
-}
 
 /** An authority and an application with a browser in front. All end with the test. */
 export interface Site {

@@ -1,7 +1,8 @@
 import { expect, it } from "vitest";
 
+import { ShiftedClock } from "../support/shifted-clock.js";
 import { onNode } from "./frameworks/http.js";
-import { Browser, connect, FRAMEWORKS, openSite, ShiftedClock, startApplication } from "./site.js";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
 
 const REQUESTS = 10_000;
 const TABS = 8;

@@ -155,7 +155,7 @@ export class ValidationCache {
     const lease = leaseOf(entry, state, now);
     if (!leaseHolds(lease, now)) return { kind: "miss" };
     this.#use(entry, now);
-    return { kind: "hit", entry, ageMs: ageMs(lease.sentAt, now) };
+    return { kind: "hit", entry, ageMs: ageMs(lease.sentAt, now), grantedMs: lease.grantedMs };
   }
 
   /**
@@ -229,7 +229,7 @@ export class ValidationCache {
     const ended = this.#known.cutoffEndOf(facts.session, facts.issued);
     if (ended !== undefined) return { kind: "deny", outcome: "revoked", ended };
     if (age >= facts.validForMs) return { kind: "discard", cause: "too-old" };
-    return { kind: "accept", facts, ageMs: age };
+    return { kind: "accept", facts, ageMs: age, grantedMs: this.#grantedMs(reply.maxStalenessMs) };
   }
 
   /**
@@ -265,7 +265,7 @@ export class ValidationCache {
       facts,
       sentAt: question.sentAt,
       sentTick: question.tick,
-      grantedMs: this.#grantedMs(reply.maxStalenessMs),
+      grantedMs: verdict.grantedMs,
       lastHitWallMs: Number.NEGATIVE_INFINITY,
       renewal: 0,
     });

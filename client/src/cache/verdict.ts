@@ -28,7 +28,12 @@ export interface Question {
 
 /** The answer of memory for a token. */
 export type Hit =
-  | { readonly kind: "hit"; readonly entry: Entry; readonly ageMs: number }
+  | {
+      readonly kind: "hit";
+      readonly entry: Entry;
+      readonly ageMs: number;
+      readonly grantedMs: number;
+    }
   | {
       readonly kind: "denied";
       readonly outcome: "revoked" | "rotated";
@@ -38,7 +43,12 @@ export type Hit =
 
 /** The verdict on an answer of the authority. */
 export type Verdict =
-  | { readonly kind: "accept"; readonly facts: Facts; readonly ageMs: number }
+  | {
+      readonly kind: "accept";
+      readonly facts: Facts;
+      readonly ageMs: number;
+      readonly grantedMs: number;
+    }
   | {
       readonly kind: "deny";
       readonly outcome: Exclude<ValidationOutcome, "valid">;

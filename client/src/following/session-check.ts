@@ -84,6 +84,7 @@ export class SessionCheck {
         session,
         source: "authority",
         ageMs: 0,
+        holdsForMs: 0,
         superseded: true,
         bindingWarnings: [],
       };

@@ -18,6 +18,11 @@ export type Validation =
       readonly session: Session;
       readonly source: "cache" | "authority";
       readonly ageMs: number;
+      /**
+       * The time for which others may rely on this answer, in ms from when it was asked for: to the
+       * end of its lease, or of the token if that is sooner. 0 where it may not be kept.
+       */
+      readonly holdsForMs: number;
       /** True if the token is a previous one in its grace period: rotate to get the current one. */
       readonly superseded: boolean;
       /** The fields of the binding that differ and for which the policy only warns. */

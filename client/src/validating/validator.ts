@@ -150,6 +150,7 @@ export class Validator {
         session: facts.session,
         source: "cache",
         ageMs: hit.ageMs,
+        holdsForMs: Math.min(hit.grantedMs - hit.ageMs, facts.validForMs - elapsedMs),
         superseded: facts.superseded,
         bindingWarnings: verdict.bindingWarnings,
       },
@@ -211,12 +212,14 @@ export class Validator {
       touches.record(facts.session, asked.digest, now);
       if (this.#isNearIdle(facts, verdict.ageMs)) touches.flushSoon();
     }
+    const keptMs = reply.cacheable ? Math.min(verdict.grantedMs, facts.validForMs) : 0;
     return {
       validation: {
         kind: "valid",
         session: facts.session,
         source: "authority",
         ageMs: verdict.ageMs,
+        holdsForMs: Math.max(0, keptMs - verdict.ageMs),
         superseded: facts.superseded,
         bindingWarnings: met.bindingWarnings,
       },

@@ -59,9 +59,10 @@ export class SessionActions<Native> implements RequestSession {
     if (subject === "" && allowAnonymous !== true) throw new SessionRefusal("anonymous");
     if (audienceClientIds?.includes(clientId) === false) throw new SessionRefusal("wrong-client");
     // It is asked anew: a body that came slowly may lie between the first answer and this call.
-    const { binding, token } = state;
+    const { binding, token, validation: before } = state;
     const answer = await state.sessions.validate(token, { binding, requirements, touch: false });
     if (answer.kind !== "valid") throw state.refuse(answer);
+    if (state.validation === before) state.validation = answer;
     return answer.session;
   }
 
@@ -222,6 +223,7 @@ function answerOf(session: Session): Validation {
     session,
     source: "authority",
     ageMs: 0,
+    holdsForMs: 0,
     superseded: false,
     bindingWarnings: [],
   };

@@ -1,14 +1,13 @@
 import { type FileWatch, watchFiles } from "../base/file-watch.js";
 import type { Log } from "../base/log.js";
 import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
-import { ConfigurationFileError, FILE_BYTES_MAX, parseConfigurationFile } from "./read-file.js";
-import type { ConfigurationFile } from "./schema.js";
+import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";
 
 /** The file, and the function that makes settings of it. */
 interface LiveFileOptions<Settings> {
   readonly path: string;
   /** Makes the settings, whole. An error refuses the file. */
-  readonly build: (file: ConfigurationFile, before: Settings | undefined) => Settings;
+  readonly build: (text: string, before: Settings | undefined) => Settings;
   /** Called with each change, before anything else can happen. */
   readonly onChange?: (() => void) | undefined;
   readonly log: Log;
@@ -86,7 +85,7 @@ export class LiveFile<Settings> {
   #build(text: string, before: Settings | undefined): Settings {
     const { build, path } = this.#options;
     try {
-      return build(parseConfigurationFile(text), before);
+      return build(text, before);
     } catch (error) {
       if (!(error instanceof ConfigurationFileError || error instanceof RangeError)) throw error;
       throw new ConfigurationFileError(`Cannot use ${path}: ${error.message}`);

@@ -2,6 +2,7 @@ import type { Log } from "../base/log.js";
 import { doubtsOf } from "./doubts.js";
 import { LiveFile } from "./live-file.js";
 import type { PolicyOverrides } from "./policies.js";
+import { parseConfigurationFile } from "./read-file.js";
 import { buildSettings, defaultSettings, type Settings } from "./settings.js";
 
 /** Doubts that the log is told of, of one reading of the file: `config check` says all. */
@@ -34,7 +35,8 @@ export function openSettings(source: SettingsSource): LiveSettings {
   if (path !== undefined) {
     return new LiveFile<Settings>({
       path,
-      build: (file, before) => {
+      build: (text, before) => {
+        const file = parseConfigurationFile(text);
         const settings = buildSettings(file, before);
         sayDoubts(doubtsOf(file), source);
         return settings;

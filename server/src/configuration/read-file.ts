@@ -18,11 +18,16 @@ const VALUE_CHARS_MAX = 80;
 
 /** Reads the text of a configuration file. Throws a `ConfigurationFileError` for the first mistake. */
 export function parseConfigurationFile(text: string): ConfigurationFile {
+  return parseYaml(text, fileSchema);
+}
+
+/** Reads a text of YAML by a schema. Throws a `ConfigurationFileError` for the first mistake. */
+export function parseYaml<File>(text: string, schema: z.ZodType<File>): File {
   if (Buffer.byteLength(text) > FILE_BYTES_MAX) {
     throw new ConfigurationFileError(`it must be at most ${FILE_BYTES_MAX} bytes`);
   }
   const document: unknown = readYaml(text);
-  const result = fileSchema.safeParse(document);
+  const result = schema.safeParse(document);
   if (!result.success) {
     throw explain(result.error, document);
   }

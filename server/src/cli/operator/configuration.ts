@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { silentLog } from "../../base/log.js";
 import { doubtsOf } from "../../configuration/doubts.js";
 import { LiveFile } from "../../configuration/live-file.js";
-import { ConfigurationFileError } from "../../configuration/read-file.js";
+import { ConfigurationFileError, parseConfigurationFile } from "../../configuration/read-file.js";
 import type { ConfigurationFile } from "../../configuration/schema.js";
 import { buildSettings, limitsOf } from "../../configuration/settings.js";
 import { CommandError, EXIT } from "./exit.js";
@@ -36,7 +36,8 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
 
 /** Reads a configuration file as an authority does, or ends the command with what is wrong. */
 export function readOrRefuse(path: string): ConfigurationFile {
-  function build(file: ConfigurationFile): ConfigurationFile {
+  function build(text: string): ConfigurationFile {
+    const file = parseConfigurationFile(text);
     limitsOf(buildSettings(file, undefined));
     return file;
   }

@@ -1,13 +1,10 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import type { ListenAddress } from "../../base/listen-address.js";
-import {
-  EnvironmentError,
-  parseMetricsListen,
-} from "../../configuration/environment/read-environment.js";
 import { type ConnectionOptions, readSecurity, readServiceKey } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import { durationArgument } from "./incident.js";
+import { listenArgument, untilStopped } from "./long-running.js";
 import type { Printer } from "./print.js";
 
 /** Durations in ms. */
@@ -110,20 +107,6 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
   }
 }
 
-/** Works until a signal of the system. A second signal ends the process. */
-async function untilStopped<Result>(work: (stop: AbortSignal) => Promise<Result>): Promise<Result> {
-  const stopping = new AbortController();
-  function stop(): void {
-    stopping.abort();
-  }
-  process.once("SIGINT", stop).once("SIGTERM", stop);
-  try {
-    return await work(stopping.signal);
-  } finally {
-    process.off("SIGINT", stop).off("SIGTERM", stop);
-  }
-}
-
 function countUpTo(most: number): (text: string) => number {
   return (text) => {
     const count = /^\d{1,9}$/.test(text) ? Number(text) : NaN;
@@ -137,13 +120,4 @@ function intervalArgument(text: string): number {
   const intervalMs = durationArgument(text);
   if (intervalMs >= INTERVAL_MIN_MS) return intervalMs;
   throw new InvalidArgumentError(`It must be ${INTERVAL_MIN_MS}ms or longer.`);
-}
-
-function listenArgument(text: string): ListenAddress {
-  try {
-    return parseMetricsListen("--metrics", text);
-  } catch (error) {
-    if (!(error instanceof EnvironmentError)) throw error;
-    throw new InvalidArgumentError(error.message);
-  }
 }

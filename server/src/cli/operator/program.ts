@@ -8,6 +8,7 @@ import { addAuditCommand } from "./audit.js";
 import { addConfigurationCommands } from "./configuration.js";
 import { connect, type ConnectionOptions } from "./connection.js";
 import { addDoctorCommand } from "./doctor.js";
+import { addEdgeCommand } from "./edge.js";
 import { CommandError, EXIT, type ExitCode } from "./exit.js";
 import { addImportCommand } from "./import.js";
 import { addIncidentCommands } from "./incident.js";
@@ -77,20 +78,24 @@ export function createProgram(): Command {
     )
     .exitOverride()
     .showHelpAfterError("(--help says more)");
-  const run: Runner = async (work) => {
-    const { json, target: targets, ...options } = program.opts<GlobalOptions>();
+  function authority(): ConnectionOptions {
+    const { target: targets, ...options } = program.opts<GlobalOptions>();
     const [target = DEFAULT_ADDRESS, ...more] = targets;
     if (more.length > 0) {
       throw new CommandError(EXIT.usage, "Cannot ask several --target at once: only probe does");
     }
-    const connection = connect({ ...options, target });
+    return { ...options, target };
+  }
+  const run: Runner = async (work) => {
+    const connection = connect(authority());
     try {
-      await work({ connection, print: createPrinter(json === true) });
+      await work({ connection, print: printer() });
     } finally {
       connection.close();
     }
   };
   addServeCommand(program);
+  addEdgeCommand(program, authority);
   const sessions = addSessionCommands(program, run);
   addManySessionCommands(sessions, run);
   addReencryptCommand(sessions, run);

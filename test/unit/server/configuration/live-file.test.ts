@@ -15,7 +15,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { LiveFile } from "#server/configuration/live-file.js";
-import { FILE_BYTES_MAX } from "#server/configuration/read-file.js";
+import { FILE_BYTES_MAX, parseConfigurationFile } from "#server/configuration/read-file.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { eventually } from "../../../support/eventually.js";
@@ -46,7 +46,10 @@ afterEach(() => {
 function open(): LiveFile<string> {
   const file: LiveFile<string> = new LiveFile<string>({
     path,
-    build: ({ tenants }) => tenants.map(({ id }) => id).join(),
+    build: (text) =>
+      parseConfigurationFile(text)
+        .tenants.map(({ id }) => id)
+        .join(),
     onChange: () => void changes.push(file.current),
     log: {
       debug: () => undefined,

@@ -1,0 +1,70 @@
+import { once } from "node:events";
+
+import { type Command, Option } from "commander";
+
+import type { ListenAddress } from "../../base/listen-address.js";
+import { ConfigurationFileError } from "../../configuration/read-file.js";
+import { type ConnectionOptions, readSecurity, readServiceKey } from "./connection.js";
+import { CommandError, EXIT } from "./exit.js";
+import { listenArgument, untilStopped } from "./long-running.js";
+
+interface EdgeFlags {
+  readonly http: ListenAddress;
+  readonly grpc?: ListenAddress;
+  readonly metrics?: ListenAddress;
+  readonly dangerousPlaintext?: boolean;
+}
+
+/** Adds `edge`: the process that a proxy asks, for services in any language. */
+export function addEdgeCommand(program: Command, authority: () => ConnectionOptions): void {
+  program
+    .command("edge")
+    .description("answer a proxy from the SDK's cache, for services in any language")
+    .argument("<file>", "its tenant and rules, in YAML")
+    .addOption(
+      new Option("--http <address>", "serve forward-auth and JSON: a port, or host:port")
+        .argParser(listenArgument)
+        .default(listenArgument("7480"), "7480"),
+    )
+    .option("--grpc <address>", "serve Envoy's ext_authz", listenArgument)
+    .option("--metrics <address>", "serve metrics for Prometheus", listenArgument)
+    .option("--dangerous-plaintext", "listen beyond this machine, without TLS")
+    .action(async (file: string, flags: EdgeFlags) => {
+      await run(file, flags, authority());
+    });
+}
+
+async function run(
+  configurationPath: string,
+  flags: EdgeFlags,
+  connection: ConnectionOptions,
+): Promise<void> {
+  const { dangerousPlaintext, ...listen } = flags;
+  const serviceKey = readServiceKey();
+  const authority = {
+    target: connection.target,
+    credentials: readSecurity(connection),
+    ...(serviceKey !== undefined && { serviceKey }),
+  };
+  // They are loaded for this command alone.
+  const { ListenError, startEdge } = await import("../../edge/edge.js");
+  const { createLog } = await import("../../telemetry/logging.js");
+  const log = createLog("info");
+  const edge = await startEdge({
+    configurationPath,
+    authority,
+    listen,
+    dangerousPlaintext,
+    log,
+  }).catch((error: unknown) => {
+    const isTold = error instanceof ConfigurationFileError || error instanceof ListenError;
+    throw isTold ? new CommandError(EXIT.usage, error.message) : error;
+  });
+  process.on("SIGHUP", edge.reload.bind(edge));
+  await untilStopped(async (stop) => {
+    const served = Object.entries(edge.addresses).map((pair) => pair.join(" "));
+    console.log(`The edge of ${connection.target} listens: ${served.join(", ")}`);
+    await once(stop, "abort");
+  });
+  await edge.close();
+}

@@ -1,0 +1,156 @@
+import { type Session, SessionAuthorityError } from "@coatcheck/client";
+import {
+  type GateRequest,
+  type RequestSession,
+  type SessionGate,
+  SessionRefusal,
+  type Visit,
+} from "@coatcheck/client/http";
+import type { Counter } from "@opentelemetry/api";
+
+import type { Clock } from "../base/clock.js";
+import { traceOf } from "../base/error-trace.js";
+import type { Log } from "../base/log.js";
+import { type Identity, identityOf } from "./identity.js";
+import type { EdgeRule, EdgeSettings } from "./settings.js";
+
+/** A request to a service, as a proxy describes it in any of its protocols. */
+export interface Question extends Pick<GateRequest<unknown>, "header" | "ipAddress"> {
+  /** The name that the proxy gave. Nothing of the request, its path least of all, chooses it. */
+  readonly rule: string;
+  /** Empty if the proxy did not say. */
+  readonly method: string;
+  /** `pass`: to a service, with an assertion. `show`: to the user, without. */
+  readonly action: "pass" | "show" | "logout";
+}
+
+/** The answer. The request may go on if there is no refusal. */
+export interface Decision {
+  readonly refusal?: SessionRefusal;
+  readonly identity?: Identity;
+  readonly assertion?: string;
+  /** The values of `Set-Cookie` for the user. */
+  readonly cookies: readonly string[];
+}
+
+/** The settings of one file, with the gate that was made of them. */
+export interface Gated extends EdgeSettings {
+  readonly gate: SessionGate<EdgeRule>;
+}
+
+interface DeciderParts {
+  readonly settings: { readonly current: Gated };
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly decisions: Counter;
+}
+
+/** The time between two lines of the log about one cause, in ms: every request may meet it. */
+const WARN_EVERY_MS = 10_000;
+/** The longest rest of a lease that is waited out rather than signed, in ms. */
+const REST_MAX_MS = 250;
+
+/** Decides about requests, for every protocol alike. */
+export class Decider {
+  readonly #parts: DeciderParts;
+  readonly #warnedAtMs = new Map<string, number>();
+
+  constructor(parts: DeciderParts) {
+    this.#parts = parts;
+  }
+
+  /** Answers a question. Whatever goes wrong is a refusal with 503. */
+  async decide(question: Question): Promise<Decision> {
+    const settings = this.#parts.settings.current;
+    const rule = settings.rules.get(question.rule);
+    let visit: Visit | undefined;
+    let verdict: Omit<Decision, "cookies">;
+    try {
+      if (rule === undefined) throw unavailable("the proxy names no rule of the file");
+      if (question.method === "") throw unavailable("the proxy sends no X-Forwarded-Method");
+      // The gate follows nothing beyond `writeHeaders`.
+      visit = await settings.gate.open({ ...question, native: rule, onEnd: ignore });
+      if (visit.refusal !== undefined) throw visit.refusal;
+      verdict = await this.#judge(visit.coatcheck, question, { ...rule, signer: settings.signer });
+    } catch (error) {
+      const refusal = error instanceof SessionRefusal ? error : unavailable(error);
+      if (refusal.status === 503) this.#warn(refusal.cause, question.rule);
+      verdict = { refusal };
+    }
+    const cookies: string[] = [];
+    visit?.writeHeaders({
+      has: () => true,
+      set: ignore,
+      append: (_, value) => cookies.push(value),
+    });
+    this.#parts.decisions.add(1, {
+      rule: rule === undefined ? "" : question.rule,
+      code: verdict.refusal?.code ?? "ok",
+    });
+    return { ...verdict, cookies };
+  }
+
+  async #judge(
+    coatcheck: RequestSession,
+    { action, rule }: Question,
+    { isOptional, demands, attributes, audience, signer }: EdgeRule & Pick<Gated, "signer">,
+  ): Promise<Omit<Decision, "cookies">> {
+    if (action === "logout") {
+      await coatcheck.logout();
+      return {};
+    }
+    if (isOptional && coatcheck.session === undefined) return {};
+    if (action === "show" || audience === undefined || signer === undefined) {
+      return { identity: identityOf(await coatcheck.require(demands), attributes) };
+    }
+    const { session, ...times } = await this.#prove(coatcheck, demands);
+    const identity = identityOf(session, attributes);
+    return {
+      identity,
+      assertion: await signer.sign(session, { rule, audience, identity, ...times }),
+    };
+  }
+
+  /**
+   * Requires a session, and says until when a cache could have gone on accepting it (S-63). The
+   * clock is read before the question, so that a pause anywhere makes that sooner and never later.
+   */
+  async #prove(
+    coatcheck: RequestSession,
+    demands: EdgeRule["demands"],
+    mayWait = true,
+  ): Promise<{ session: Session; issuedAtMs: number; expiresAtMs: number }> {
+    const { clock } = this.#parts;
+    const issuedAtMs = clock.wallMs();
+    const session = await coatcheck.require(demands);
+    const { validation } = coatcheck;
+    if (validation.kind !== "valid") throw unavailable("the answer changed");
+    const { holdsForMs, ageMs, source } = validation;
+    // Without Syncs a lease runs out. An assertion from its very end would expire on its way.
+    if (mayWait && source === "cache" && holdsForMs < Math.min(REST_MAX_MS, ageMs / 8)) {
+      await new Promise<void>((resolve) => clock.setTimer(holdsForMs + 2, resolve));
+      return await this.#prove(coatcheck, demands, false);
+    }
+    if (holdsForMs === 0)
+      throw unavailable("the authority lets no answer be kept, so none is signed");
+    return { session, issuedAtMs, expiresAtMs: issuedAtMs + holdsForMs };
+  }
+
+  #warn(cause: unknown, rule: string): void {
+    const { clock, log } = this.#parts;
+    const reason = cause instanceof SessionAuthorityError ? cause.reason : cause;
+    const why = typeof reason === "string" ? reason : "a fault of the edge";
+    if (clock.monotonicMs() < (this.#warnedAtMs.get(why) ?? -Infinity) + WARN_EVERY_MS) return;
+    this.#warnedAtMs.set(why, clock.monotonicMs());
+    const trace = reason instanceof Error ? traceOf(reason) : undefined;
+    log.warn({ why, rule: rule.slice(0, 64), trace }, "requests are answered with 503");
+  }
+}
+
+function unavailable(cause: unknown): SessionRefusal {
+  return new SessionRefusal("unavailable", { cause });
+}
+
+function ignore(): void {
+  // The edge sees neither the service's response nor its end.
+}

@@ -1,0 +1,161 @@
+import { dirname } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+
+import {
+  createSessionClient,
+  InvalidArgumentError,
+  type Logger,
+  type SessionClient,
+  type SessionClientOptions,
+} from "@coatcheck/client";
+import { SessionGate } from "@coatcheck/client/http";
+
+import { type Clock, systemClock } from "../base/clock.js";
+import { isLoopback, type ListenAddress } from "../base/listen-address.js";
+import type { Log } from "../base/log.js";
+import { LiveFile } from "../configuration/live-file.js";
+import { ConfigurationFileError } from "../configuration/read-file.js";
+import { createExposition } from "../telemetry/exposition.js";
+import { startMetricsServer } from "../telemetry/metrics-server.js";
+import { Decider, type Gated } from "./decider.js";
+import { createExtAuthzServer } from "./ext-authz.js";
+import { createHttpApi } from "./http-api.js";
+import { type Listener, listenGrpc, listenHttp } from "./listeners.js";
+import { readSettings } from "./settings.js";
+
+type Protocol = "http" | "grpc" | "metrics";
+
+/** The options of an edge. */
+export interface EdgeOptions {
+  /** The path of its file, which is followed while it runs. */
+  readonly configurationPath: string;
+  /** The way to the authority. */
+  readonly authority: Omit<SessionClientOptions, "tenantId" | "tenantIds" | "clientName">;
+  /** The addresses. A protocol without one is not served. */
+  readonly listen: Readonly<Partial<Record<Protocol, ListenAddress | undefined>>>;
+  /** True if other machines may reach it, though it has no TLS and believes whoever asks. */
+  readonly dangerousPlaintext?: boolean | undefined;
+  readonly log: Log;
+  readonly clock?: Clock;
+}
+
+/** A running edge. */
+export interface Edge {
+  readonly addresses: Readonly<Partial<Record<Protocol, string>>>;
+  /** Reads the file again. One that cannot be used changes nothing. */
+  reload(): void;
+  close(): Promise<void>;
+}
+
+/** An address that cannot be had, or may not be. */
+export class ListenError extends Error {}
+
+/**
+ * Starts an edge, whether or not the authority is there. Rejects with a `ConfigurationFileError` or
+ * a `ListenError`.
+ */
+export async function startEdge(options: EdgeOptions): Promise<Edge> {
+  const { log, clock = systemClock } = options;
+  const metrics = createExposition();
+  const settings = followFile({
+    ...options,
+    authority: { meterProvider: metrics.provider, ...options.authority },
+  });
+  const { sessions } = settings.current;
+  const decisions = metrics.provider
+    .getMeter("coatcheck")
+    .createCounter("coatcheck.edge.decisions", {
+      description: "Answers, by rule and by ok or the code of the refusal",
+    });
+  const decider = new Decider({ settings, clock, log, decisions });
+  const api = createHttpApi({
+    decider,
+    publicKeys: async () => (await settings.current.signer?.publicKeys) ?? [],
+  });
+  const listeners: Listener[] = [];
+  const addresses: Partial<Record<Protocol, string>> = {};
+
+  async function close(): Promise<void> {
+    settings.stop();
+    await Promise.all(listeners.splice(0).map((listener) => listener.close()));
+    await sessions.close();
+  }
+
+  async function serve(protocol: Protocol, start: (listen: ListenAddress) => Promise<Listener>) {
+    const listen = options.listen[protocol];
+    if (listen === undefined) return;
+    const failed = `Cannot listen on ${listen.host}:${listen.port}`;
+    if (!isLoopback(listen.host) && options.dangerousPlaintext !== true) {
+      throw new ListenError(
+        `${failed}: the edge has no TLS. Run it beside its proxy, or give --dangerous-plaintext`,
+      );
+    }
+    const listener = await start(listen).catch(() => {
+      throw new ListenError(`${failed}: it is taken, or no address of this machine`);
+    });
+    listeners.push(listener);
+    addresses[protocol] = listener.address;
+  }
+
+  try {
+    await serve("http", (listen) => listenHttp(api, listen));
+    await serve("grpc", (listen) => listenGrpc(createExtAuthzServer(decider), listen));
+    await serve("metrics", (listen) => startMetricsServer({ metrics, listen, log }));
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  settings.start();
+  // It connects before the first request. The client itself logs why it cannot.
+  sessions.ready().catch(() => undefined);
+  return { addresses, reload: settings.reload.bind(settings), close };
+}
+
+/** Reads the file. Each version of it gets a gate of its own, and all share one client. */
+function followFile(options: EdgeOptions): LiveFile<Gated & { sessions: SessionClient }> {
+  const { configurationPath: path, authority, log, clock = systemClock } = options;
+  const shared = { clock, logger: loggerOf(log) };
+  return new LiveFile({
+    path,
+    log,
+    build(text, before) {
+      const read = readSettings(text, dirname(path));
+      if (before !== undefined && !isDeepStrictEqual(read.client, before.client)) {
+        throw new ConfigurationFileError(
+          "other tenants and another cache_entries_max need a restart",
+        );
+      }
+      try {
+        const sessions =
+          before?.sessions ??
+          createSessionClient({
+            ...shared,
+            ...authority,
+            ...read.client,
+            clientName: "coatcheck-edge",
+          });
+        return {
+          ...read,
+          sessions,
+          gate: new SessionGate(sessions, { ...shared, ...read.gateOptions }),
+        };
+      } catch (error) {
+        throw error instanceof InvalidArgumentError
+          ? new ConfigurationFileError(error.message)
+          : error;
+      }
+    },
+  });
+}
+
+function loggerOf(log: Log): Logger {
+  function at(level: "info" | "warn"): Logger["info"] {
+    return (message, fields = {}) => {
+      log[level](
+        Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)])),
+        message,
+      );
+    };
+  }
+  return { info: at("info"), warn: at("warn") };
+}

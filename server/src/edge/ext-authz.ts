@@ -1,0 +1,116 @@
+import { fileURLToPath } from "node:url";
+
+import { type handleUnaryCall, Server, status } from "@grpc/grpc-js";
+import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
+
+import type { Decider, Decision } from "./decider.js";
+import { identityHeaders } from "./identity.js";
+
+/* The edge for Envoy's filter `ext_authz`. `server/edge/proto` has the fields that are used. */
+
+type Texts = Readonly<Partial<Record<string, string>>>;
+
+interface CheckRequest {
+  readonly attributes?: {
+    readonly source?: {
+      readonly address?: { readonly socketAddress?: { readonly address?: string } };
+    };
+    readonly request?: {
+      readonly http?: {
+        readonly method?: string;
+        readonly host?: string;
+        readonly headers?: Texts;
+      };
+    };
+    readonly contextExtensions?: Texts;
+  };
+}
+
+type AppendAction = "APPEND_IF_EXISTS_OR_ADD" | "ADD_IF_ABSENT" | "OVERWRITE_IF_EXISTS_OR_ADD";
+
+const CODES = {
+  401: status.UNAUTHENTICATED,
+  403: status.PERMISSION_DENIED,
+  503: status.UNAVAILABLE,
+};
+
+/** An identity header in any spelling: CGI and WSGI read other signs as a dash. */
+const IDENTITY_HEADER = /^x[^a-z\d]session[^a-z\d]/i;
+
+const LIMITS = {
+  // Envoy takes 60 KiB of headers by default.
+  "grpc.max_receive_message_length": 256 * 1_024,
+  "grpc.max_concurrent_streams": 1_024,
+  "grpc.enable_channelz": 0,
+};
+
+/** Makes the server, which is not bound yet. */
+export function createExtAuthzServer(decider: Decider): Server {
+  const includeDirs = [fileURLToPath(new URL("../../edge/proto", import.meta.url))];
+  const contract = loadSync("envoy/service/auth/v3/external_auth.proto", { includeDirs });
+  const check: handleUnaryCall<CheckRequest, object> = ({ request: { attributes } }, done) => {
+    const { method = "", host, headers = {} } = attributes?.request?.http ?? {};
+    decider
+      .decide({
+        action: "pass",
+        rule: attributes?.contextExtensions?.["rule"] ?? "",
+        method,
+        ipAddress: attributes?.source?.address?.socketAddress?.address,
+        header: (name) => (name === "host" ? host : headers[name]),
+      })
+      .then((decision) => {
+        done(null, toResponse(decision, headers));
+      })
+      .catch(() => {
+        done({ code: status.UNAVAILABLE });
+      });
+  };
+  const server = new Server(LIMITS);
+  server.addService(contract["envoy.service.auth.v3.Authorization"] as ServiceDefinition, {
+    check,
+  });
+  return server;
+}
+
+function toResponse({ refusal, identity, assertion, cookies }: Decision, sent: Texts): object {
+  const forUser = cookies.map((cookie) =>
+    option(["set-cookie", cookie], "APPEND_IF_EXISTS_OR_ADD"),
+  );
+  if (refusal !== undefined) {
+    const headers = Object.entries({ ...refusal.headers, "content-type": "application/json" });
+    return {
+      status: { code: CODES[refusal.status] },
+      deniedResponse: {
+        status: { code: refusal.status },
+        headers: [...headers.map((header) => option(header)), ...forUser],
+        body: JSON.stringify(refusal),
+      },
+    };
+  }
+  if (cookies.length > 0) forUser.push(option(["cache-control", "no-store"]));
+  else if (identity !== undefined)
+    forUser.push(option(["cache-control", "no-store"], "ADD_IF_ABSENT"));
+  const told = identityHeaders(identity, assertion);
+  const named = new Set([
+    ...Object.keys(told),
+    ...Object.keys(sent).filter((name) => IDENTITY_HEADER.test(name)),
+  ]);
+  return {
+    status: { code: status.OK },
+    okResponse: {
+      headers: Object.entries(told)
+        .filter(([, value]) => value !== "")
+        .map((header) => option(header)),
+      // Envoy removes after it has set.
+      headersToRemove: [...named].filter((name) => (told[name] ?? "") === ""),
+      responseHeadersToAdd: forUser,
+    },
+  };
+}
+
+function option(
+  [key, value]: readonly [string, string],
+  appendAction: AppendAction = "OVERWRITE_IF_EXISTS_OR_ADD",
+): object {
+  return { header: { key, value }, appendAction };
+}

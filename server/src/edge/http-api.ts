@@ -1,0 +1,198 @@
+import { readFile } from "node:fs/promises";
+import type { IncomingMessage, OutgoingHttpHeaders, RequestListener } from "node:http";
+
+import { z } from "zod";
+
+import type { Decider, Decision, Question } from "./decider.js";
+import { identityHeaders } from "./identity.js";
+import { renderOpenApi } from "./openapi-page.js";
+
+/* The edge over HTTP. `server/edge/openapi.yaml` is its contract. */
+
+interface Reply {
+  readonly status: number;
+  readonly headers?: OutgoingHttpHeaders;
+  /** A text, or what is sent as JSON. */
+  readonly body?: string | object;
+}
+
+interface ApiParts {
+  readonly decider: Decider;
+  readonly publicKeys: () => Promise<readonly object[]>;
+}
+
+/** A route: its method, unless it takes any, and its answer. */
+type Route = readonly [
+  string | undefined,
+  (request: IncomingMessage, rule: string) => Reply | Promise<Reply>,
+];
+
+const CONTRACT = new URL("../../edge/openapi.yaml", import.meta.url);
+/** The body of a validation, in bytes: a token, an address and a user agent. */
+const BODY_BYTES_MAX = 16_384;
+
+const presented = z.strictObject({
+  token: z.string(),
+  ip_address: z.string().optional(),
+  user_agent: z.string().optional(),
+});
+
+/** Makes the function that answers every request. */
+export function createHttpApi(parts: ApiParts): RequestListener {
+  const routes = new Map(Object.entries(routesOf(parts)));
+
+  async function answer(request: IncomingMessage): Promise<Reply> {
+    const [path = ""] = (request.url ?? "").split("?", 1);
+    const [, start = path, rule = ""] = /^(\/v1\/[a-z]+\/)(.*)$/.exec(path) ?? [];
+    const [method = request.method, reply] = routes.get(start) ?? [];
+    if (reply === undefined) return mistake(404, "There is no such path: see /docs");
+    if (method !== request.method)
+      return { ...mistake(405, "Use another method"), headers: { allow: method } };
+    return await reply(request, rule);
+  }
+
+  return (request, response) => {
+    answer(request)
+      .then(({ status, headers, body = "" }) => {
+        const text = typeof body === "string" ? body : JSON.stringify(body);
+        response.writeHead(status, {
+          "cache-control": "no-store",
+          ...(typeof body !== "string" && { "content-type": "application/json" }),
+          ...(status !== 204 && { "content-length": Buffer.byteLength(text) }),
+          ...headers,
+        });
+        response.end(text);
+      })
+      // Its sender has hung up within the body.
+      .catch(() => response.destroy());
+  };
+}
+
+function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
+  return {
+    "/v1/auth/": [
+      undefined,
+      async (request, rule) => {
+        const method = request.headers["x-forwarded-method"]?.toString() ?? "";
+        return forProxy(
+          await decider.decide({ ...forwarded(request), rule, method, action: "pass" }),
+        );
+      },
+    ],
+    "/v1/me/": [
+      "GET",
+      async (request, rule) =>
+        asJson(
+          await decider.decide({ ...forwarded(request), rule, method: "GET", action: "show" }),
+        ),
+    ],
+    "/v1/logout/": [
+      "POST",
+      async (request, rule) =>
+        replyOf(
+          await decider.decide({ ...forwarded(request), rule, method: "POST", action: "logout" }),
+          { status: 204 },
+        ),
+    ],
+    "/v1/validate/": ["POST", async (request, rule) => await validate(decider, request, rule)],
+    "/.well-known/jwks.json": [
+      "GET",
+      async () => ({ status: 200, body: { keys: await publicKeys() } }),
+    ],
+    "/healthz": [undefined, () => ({ status: 200 })],
+    "/openapi.yaml": [
+      "GET",
+      async () => page("application/yaml", await readFile(CONTRACT, "utf8")),
+    ],
+    "/docs": [
+      "GET",
+      async () => page("text/html", renderOpenApi(await readFile(CONTRACT, "utf8"))),
+    ],
+  };
+}
+
+/** Describes the request that a proxy was sent, from the one that it sends. */
+function forwarded({ headers }: IncomingMessage): Pick<Question, "header" | "ipAddress"> {
+  return {
+    // The last address is the one that the proxy saw. Those before it are its client's words.
+    ipAddress: headers["x-forwarded-for"]?.toString().split(",").at(-1)?.trim(),
+    header(name) {
+      if (name === "host") return (headers["x-forwarded-host"] ?? headers.host)?.toString();
+      // A proxy does not pass on `Upgrade`, but the other headers of a handshake.
+      if (name === "upgrade") return "sec-websocket-version" in headers ? "websocket" : undefined;
+      return headers[name]?.toString();
+    },
+  };
+}
+
+async function validate(decider: Decider, request: IncomingMessage, rule: string): Promise<Reply> {
+  const { data } = presented.safeParse(await readJson(request));
+  if (data === undefined) {
+    return mistake(
+      400,
+      `The body must be JSON of at most ${BODY_BYTES_MAX} bytes, with the texts token and, if known, ip_address and user_agent`,
+    );
+  }
+  const headers = new Map([
+    ["authorization", `Bearer ${data.token}`],
+    ["user-agent", data.user_agent],
+  ]);
+  const described = { header: headers.get.bind(headers), ipAddress: data.ip_address };
+  return asJson(await decider.decide({ ...described, rule, method: "GET", action: "pass" }));
+}
+
+/** Reads a body; undefined if it is too long or no JSON. */
+async function readJson(request: IncomingMessage): Promise<unknown> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const part of request as AsyncIterable<Buffer>) {
+    bytes += part.length;
+    if (bytes <= BODY_BYTES_MAX) parts.push(part);
+  }
+  try {
+    return bytes > BODY_BYTES_MAX ? undefined : JSON.parse(Buffer.concat(parts).toString());
+  } catch {
+    return undefined;
+  }
+}
+
+/** Answers forward-auth. All is in single headers too: nginx reads no body, and one header of a name. */
+function forProxy(decision: Decision): Reply {
+  const { identity, assertion, cookies, refusal } = decision;
+  const reply = replyOf(decision, { status: 200, headers: identityHeaders(identity, assertion) });
+  const headers = { ...reply.headers };
+  for (const [index, cookie] of cookies.entries())
+    headers[`x-coatcheck-cookie-${index + 1}`] = cookie;
+  if (refusal !== undefined) headers["x-coatcheck-refusal"] = asciiJson(refusal);
+  return { ...reply, headers };
+}
+
+function asciiJson(value: object): string {
+  return JSON.stringify(value).replace(
+    /[^ -~]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}
+
+function asJson(decision: Decision): Reply {
+  const { identity: session = null, assertion } = decision;
+  return replyOf(decision, { status: 200, body: { session, assertion } });
+}
+
+function replyOf({ refusal, cookies }: Decision, passed: Reply): Reply {
+  const reply =
+    refusal === undefined
+      ? passed
+      : { status: refusal.status, headers: refusal.headers, body: refusal };
+  return cookies.length === 0
+    ? reply
+    : { ...reply, headers: { ...reply.headers, "set-cookie": [...cookies] } };
+}
+
+function page(type: string, body: string): Reply {
+  return { status: 200, headers: { "content-type": `${type}; charset=utf-8` }, body };
+}
+
+function mistake(status: number, message: string): Reply {
+  return { status, body: { code: "bad-request", message } };
+}

@@ -1,0 +1,76 @@
+import { parse, stringify } from "yaml";
+
+/* Shows the contract as one page without a script, so that it can be read where no CDN is reached. */
+
+interface Described {
+  readonly description: string;
+}
+
+interface Operation extends Described {
+  readonly parameters?: readonly (Described & { readonly name: string; readonly in: string })[];
+  readonly requestBody?: Message;
+  readonly responses: Readonly<Record<string, Message>>;
+}
+
+interface Message extends Described {
+  readonly headers?: Readonly<Record<string, Described>>;
+  readonly content?: Readonly<Record<string, { readonly example: unknown }>>;
+}
+
+interface Contract {
+  readonly info: Described & { readonly title: string };
+  readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
+  readonly components: { readonly schemas: unknown };
+}
+
+const STYLE = `:root { color-scheme: light dark }
+body { font: 1rem/1.5 system-ui, sans-serif; max-width: 50rem; margin: auto; padding: 1rem }
+h2 { border-top: 1px solid #8886; padding-top: 1rem; font: bold 1.15rem monospace }
+dt { font: bold 1em monospace; margin-top: .5rem } dd { margin-left: 1.5rem }
+pre { background: #8882; padding: .5rem; margin: .25rem 0; white-space: pre-wrap; overflow-wrap: anywhere }`;
+
+/** Turns the text of `openapi.yaml` into HTML. */
+export function renderOpenApi(text: string): string {
+  const { info, paths, components } = parse(text, { maxAliasCount: -1 }) as Contract;
+  const operations = Object.entries(paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(
+      ([method, one]) => tag("h2", `${method.toUpperCase()} ${path}`) + showOperation(one),
+    ),
+  );
+  return [
+    '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">',
+    tag("title", info.title) +
+      tag("style", STYLE) +
+      tag("h1", info.title) +
+      tag("p", info.description),
+    '<p>For tools: <a href="openapi.yaml">openapi.yaml</a></p>',
+    ...operations,
+    tag("h2", "Schemas") +
+      tag("pre", stringify(components.schemas, { aliasDuplicateObjects: false })),
+  ].join("\n");
+}
+
+function showOperation({
+  description,
+  parameters = [],
+  requestBody,
+  responses,
+}: Operation): string {
+  const asked = parameters.map((one): [string, Message] => [`${one.name} (${one.in})`, one]);
+  if (requestBody !== undefined) asked.push(["body", requestBody]);
+  return tag("p", description) + showList([...asked, ...Object.entries(responses)]);
+}
+
+function showList(messages: readonly (readonly [string, Message])[]): string {
+  const items = messages.map(([name, { description, headers = {}, content = {} }]) => {
+    const examples = Object.values(content).map(({ example }) =>
+      tag("pre", JSON.stringify(example)),
+    );
+    return `${tag("dt", name)}<dd>${tag("span", description)}${examples.join("")}${showList(Object.entries(headers))}</dd>`;
+  });
+  return items.length === 0 ? "" : `<dl>${items.join("")}</dl>`;
+}
+
+function tag(name: string, text: string): string {
+  return `<${name}>${text.replaceAll("&", "&amp;").replaceAll("<", "&lt;")}</${name}>`;
+}

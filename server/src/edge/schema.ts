@@ -1,0 +1,63 @@
+import { z } from "zod";
+
+import { duration, name, tenantId, whole } from "../configuration/fields.js";
+
+/* The file of an edge. `server/edge/README.md` says what each key means. */
+
+const DAY_MS = 86_400_000;
+const text = z.string().regex(/^.{1,1024}$/, { error: "a text of 1 to 1024 characters" });
+
+function texts(most: number): z.ZodArray<z.ZodString> {
+  return z.array(text).min(1).max(most);
+}
+
+const demands = {
+  min_aal: whole({ min: 1, max: 3 }).optional(),
+  max_auth_age: duration({ min: 1_000, max: 400 * DAY_MS }).optional(),
+  required_amr: texts(16).optional(),
+  clients: texts(1_024).optional(),
+};
+
+const rule = z
+  .strictObject({
+    session: z.enum(["user", "any", "optional"]).default("user"),
+    ...demands,
+    tenant: tenantId().optional(),
+    attributes: texts(16).default([]),
+    audience: text.optional(),
+    csrf: z.boolean().default(true),
+  })
+  .refine(
+    (given) => given.session !== "optional" || !Object.keys(demands).some((key) => key in given),
+    {
+      error: "without requirements where the session is optional",
+    },
+  );
+
+/** The schema of the file. */
+export const edgeSchema = z.strictObject({
+  tenant: tenantId(),
+  rules: z.record(name(), rule),
+  cookie: z
+    .strictObject({
+      name: z
+        .templateLiteral(["__Host-", z.string()], { error: "a name that begins with __Host-" })
+        .default("__Host-session"),
+      same_site: z.enum(["lax", "strict", "none"]).default("lax"),
+      persistent: z.boolean().default(true),
+      recovery_path: text.optional(),
+      rotate_every: duration({ min: 60_000, max: 400 * DAY_MS }).optional(),
+    })
+    .prefault({}),
+  csrf: z
+    .strictObject({ trusted_origins: texts(256).default([]), secret_files: texts(4).optional() })
+    .prefault({}),
+  express_session: z
+    .strictObject({ secret_files: texts(16), name: text.default("connect.sid") })
+    .optional(),
+  assertions: z.strictObject({ issuer: text, key_files: texts(8) }).optional(),
+  cache_entries_max: whole({ min: 0, max: 10_000_000 }).optional(),
+});
+
+/** The file, as it was read. */
+export type EdgeFile = z.output<typeof edgeSchema>;

@@ -1,0 +1,73 @@
+import { createPublicKey, type KeyObject } from "node:crypto";
+
+import type { Session } from "@coatcheck/client";
+import { ASSERTION_TYPE } from "@coatcheck/client/assertions";
+import { calculateJwkThumbprint, exportJWK, type JWK, SignJWT } from "jose";
+
+import type { Identity } from "./identity.js";
+
+/** The statement to sign. Instants are ms since the Unix epoch. */
+interface Statement {
+  /** The name of the rule, which decides about audience and attributes. */
+  readonly rule: string;
+  readonly audience: string;
+  readonly identity: Identity;
+  readonly issuedAtMs: number;
+  readonly expiresAtMs: number;
+}
+
+/** The difference within which two expiries are those of one lease, in ms. */
+const SAME_LEASE_MS = 20;
+
+/** Signs assertions with the first of its keys, and publishes all. */
+export class Signer {
+  readonly #issuer: string;
+  readonly #key: KeyObject;
+  /** A session is signed once for a rule and a lease. That is forgotten with its entry in the cache. */
+  readonly #signed = new WeakMap<
+    Session,
+    Map<string, { expiresAtMs: number; jwt: Promise<string> }>
+  >();
+  /** The public keys, each named by its thumbprint (RFC 7638). */
+  readonly publicKeys: Promise<readonly (JWK & { kid: string })[]>;
+
+  constructor(issuer: string, keys: readonly KeyObject[]) {
+    const [first] = keys;
+    // A verifier that finds two keys of one name takes neither.
+    if (
+      first === undefined ||
+      keys.some((key, at) => keys.findIndex((other) => other.equals(key)) < at)
+    ) {
+      throw new RangeError("assertions.key_files: the keys must differ");
+    }
+    this.#issuer = issuer;
+    this.#key = first;
+    this.publicKeys = Promise.all(
+      keys.map(async (key) => {
+        const jwk = await exportJWK(createPublicKey(key));
+        return { ...jwk, kid: await calculateJwkThumbprint(jwk), alg: "EdDSA", use: "sig" };
+      }),
+    );
+  }
+
+  /** Returns the JWT for a session that has just been found valid. */
+  async sign(session: Session, statement: Statement): Promise<string> {
+    const { rule, expiresAtMs } = statement;
+    if (!this.#signed.has(session)) this.#signed.set(session, new Map());
+    const ofRules = this.#signed.get(session);
+    const known = ofRules?.get(rule);
+    if (known !== undefined && Math.abs(known.expiresAtMs - expiresAtMs) < SAME_LEASE_MS)
+      return await known.jwt;
+    const jwt = this.#signAnew(statement);
+    ofRules?.set(rule, { expiresAtMs, jwt });
+    return await jwt;
+  }
+
+  async #signAnew({ identity, audience, issuedAtMs, expiresAtMs }: Statement): Promise<string> {
+    const [published] = await this.publicKeys;
+    const times = { iat: Math.floor(issuedAtMs / 1_000), exp: Math.floor(expiresAtMs) / 1_000 };
+    return await new SignJWT({ iss: this.#issuer, aud: audience, ...times, ...identity })
+      .setProtectedHeader({ alg: "EdDSA", typ: ASSERTION_TYPE, kid: published?.kid ?? "" })
+      .sign(this.#key);
+  }
+}

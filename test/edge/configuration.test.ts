@@ -1,0 +1,65 @@
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { startChild } from "../support/child.js";
+import { ISSUER, startWorld, verdict } from "./world.js";
+
+describe("the file of an edge", () => {
+  it.for<[object, string]>([
+    [{ rules: { a: { minaal: 2 } } }, "rules.a.minaal: there is no such key"],
+    [{ rules: { a: { min_aal: null } } }, "rules.a.min_aal is null"],
+    [{ rules: { a: { session: "optional", min_aal: 2 } } }, "without requirements"],
+    [{ assertions: undefined }, "rules.orders.audience: it needs the section assertions"],
+    [
+      { assertions: { issuer: ISSUER, key_files: ["edge.yaml"] } },
+      "key_files[0]: it must be a private Ed25519 key",
+    ],
+    [{ assertions: { issuer: ISSUER, key_files: ["a.pem", "a.pem"] } }, "the keys must differ"],
+    [{ cookie: { name: "session" } }, "begins with __Host-"],
+    [{ csrf: { trusted_origins: ["shop.example/"] } }, "origins in lower case"],
+  ])("is refused with its mistake: %j", async ([keys, told]) => {
+    await expect(startWorld(keys)).rejects.toThrow(told);
+  });
+
+  it("is followed, and changes nothing where it cannot be used", async () => {
+    const { ask, logIn, configure, complaints } = await startWorld();
+    const token = await logIn();
+
+    configure({ rules: { user: { min_aal: 2 } } });
+    configure({ tenant: "globex" });
+
+    expect(await verdict(ask("user", token))).toBe("403 insufficient-aal");
+    expect(complaints).toEqual([expect.stringContaining("need a restart")]);
+  });
+});
+
+describe("an edge", () => {
+  it("serves no other machine unless it is told to (S-62)", async () => {
+    const listen = { metrics: { host: "0.0.0.0", port: 0 } };
+
+    await expect(startWorld({}, { listen })).rejects.toThrow("--dangerous-plaintext");
+  });
+
+  it("starts with the shipped file and no authority, outlives SIGHUP and ends at SIGTERM", async () => {
+    const args = [
+      "edge",
+      "server/edge/edge.yaml",
+      "--target",
+      "127.0.0.1:1",
+      "--http",
+      "0",
+      "--grpc",
+      "0",
+    ];
+    const child = startChild("server/src/cli/coatcheck.ts", { args });
+    onTestFinished(async () => {
+      await child.kill();
+    });
+    const [, address = ""] = await child.waitForLine(/listens: http (\S+), grpc/);
+
+    process.kill(child.pid, "SIGHUP");
+
+    expect(await verdict(fetch(`http://${address}/v1/me/user`))).toBe("401 no-token");
+    await child.kill("SIGTERM");
+    expect((await child.exited).code).toBe(0);
+  });
+});
