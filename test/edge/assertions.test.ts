@@ -1,7 +1,9 @@
-import { createPrivateKey, createPublicKey } from "node:crypto";
+import { createPrivateKey, createPublicKey, generateKeyPairSync } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
+import { identityOf } from "#server/edge/identity.js";
+import { Signer } from "#server/edge/signer.js";
 import { systemClock } from "@coatcheck/client";
 import { createAssertionVerifier, type VerifierOptions } from "@coatcheck/client/assertions";
 import { decodeJwt, decodeProtectedHeader, SignJWT, UnsecuredJWT } from "jose";
@@ -76,7 +78,7 @@ describe("an assertion (S-63)", () => {
   );
 
   it("is not made of an answer that may not be kept", async () => {
-    const { ask, logIn, authority, clock } = await startWorld();
+    const { ask, logIn, authority, clock, complaints } = await startWorld();
     const token = await logIn();
     expect(await verdict(ask("orders", token))).toBe("200 ada");
 
@@ -89,11 +91,13 @@ describe("an assertion (S-63)", () => {
       "1h",
       "--stop-caching",
     ]);
-    clock.shiftMs += BOUND_MS;
 
-    await eventually(async () => (await verdict(ask("orders", token))) === "503 unavailable", {
-      timeoutMs: 20_000,
+    // The authority may grant one more lease before it has heard of the incident.
+    await eventually(async () => {
+      clock.shiftMs += BOUND_MS;
+      return (await verdict(ask("orders", token))) === "503 unavailable";
     });
+    expect(complaints).toContainEqual(expect.stringContaining("lets no answer be kept"));
     expect(await verdict(ask("user", token))).toBe("200 ada");
   });
 
@@ -108,6 +112,23 @@ describe("an assertion (S-63)", () => {
     world.clock.shiftMs = endMs - 200 - Date.now();
 
     expect(expiryOf(await mint(world, token))).toBeGreaterThan(endMs + 1_000);
+  });
+
+  it("is signed once for a lease, and anew for the next", async () => {
+    const { session } = await (await startWorld()).sessions.create({ subject: "ada" });
+    const signer = new Signer(ISSUER, [generateKeyPairSync("ed25519").privateKey]);
+    const statement = {
+      rule: "orders",
+      audience: "orders",
+      identity: identityOf(session, []),
+      issuedAtMs: 0,
+    };
+
+    const signed = [3_000, 3_001, 4_000, 2_000].map((expiresAtMs) =>
+      signer.sign(session, { ...statement, expiresAtMs }),
+    );
+
+    expect((await Promise.all(signed)).map(expiryOf)).toEqual([3_000, 3_000, 4_000, 2_000]);
   });
 
   it("fails no call while its key is rotated under load, after which the old key is refused", async () => {
