@@ -98,7 +98,7 @@ export class SessionActions<Native> implements RequestSession {
         await sessions.revoke({ token }, { reason: "replaced" });
       }
       try {
-        return await this.#create({ ...details, subject });
+      return await this.#create({ ...details, subject });
       } catch (error) {
         // The token has ended, and a cookie that is answered `rotated` is never cleared.
         this.#forget();
@@ -244,6 +244,7 @@ function answerOf(session: Session): Validation {
     session,
     source: "authority",
     ageMs: 0,
+    holdsForMs: 0,
     superseded: false,
     bindingWarnings: [],
   };
