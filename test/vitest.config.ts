@@ -63,12 +63,23 @@ const STORES_PROJECTS = [
 /** Clients in other languages. They need Python and grpcurl, which `npm test` may not ask for. */
 const FOREIGN_PROJECTS = [redisProject("foreign", ["foreign/**/*.test.ts"])];
 
+/** The edge behind real proxies, which are installed first. */
+const PROXIES_PROJECT: TestProjectConfiguration = {
+  extends: true,
+  test: {
+    name: "proxies",
+    include: ["proxies/**/*.test.ts"],
+    globalSetup: ["proxies/global-setup.ts"],
+  },
+};
+
 /** The projects of the runs that have a mode. */
 const PROJECTS_OF: Readonly<Record<string, TestProjectConfiguration[]>> = {
   quick: QUICK_PROJECTS,
   // It needs Chromium, which `npm test` may not ask for.
   example: [project("example", ["examples/**/*.test.ts"])],
   foreign: FOREIGN_PROJECTS,
+  proxies: [PROXIES_PROJECT],
   stores: STORES_PROJECTS,
   model: [modelProject(true)],
 };

@@ -1,0 +1,109 @@
+# Envoy on port 8080 asks the edge on 7481 and 7480, for a service on 8000. Add your own address and TLS.
+#
+#     envoy -c envoy.yaml
+
+# prettier-ignore
+static_resources:
+  listeners:
+  - address: { socket_address: { address: 127.0.0.1, port_value: 8080 } }
+    filter_chains:
+    - filters:
+      - name: http
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: site
+          use_remote_address: true
+          common_http_protocol_options: { headers_with_underscores_action: DROP_HEADER }
+          upgrade_configs: [{ upgrade_type: websocket }]
+
+          route_config:
+            request_headers_to_add:
+            - { header: { key: x-forwarded-method, value: "%REQ(:METHOD)%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+            - { header: { key: x-forwarded-host, value: "%REQ(:AUTHORITY)%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+            - { header: { key: x-forwarded-for, value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+            virtual_hosts:
+            - name: site
+              domains: ["*"]
+              # The rule of every route that names none.
+              typed_per_filter_config:
+                edge:
+                  "@type": &per_route type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute
+                  check_settings: { context_extensions: { rule: user } }
+              routes:
+              # Paths that a service may read as another route than Envoy does. \C is any byte, UTF-8 or not.
+              - match: { safe_regex: { regex: '(?i)\C*(//|/\.([./]|$)|[;#\x5c]|%([01]|2[5d-f]|3[\db]|[46][^0]|5[\dacf]|7[\da]))\C*' } }
+                direct_response: { status: 400 }
+                typed_per_filter_config: &unasked { edge: { "@type": *per_route, disabled: true } }
+
+              - match: { prefix: /public/ }
+                route: { cluster: service }
+                typed_per_filter_config:
+                  edge: { "@type": *per_route, check_settings: { context_extensions: { rule: public } } }
+              - match: { prefix: /payment, case_sensitive: false }
+                route: { cluster: service }
+                typed_per_filter_config:
+                  edge: { "@type": *per_route, check_settings: { context_extensions: { rule: payment } } }
+              # The service sets the session's cookie here, and none of the edge's may overwrite it.
+              - match: { path: /login }
+                route: { cluster: service }
+                typed_per_filter_config: *unasked
+              - match: { safe_regex: { regex: '/session/(me|logout)|/\.well-known/jwks\.json' } }
+                route:
+                  cluster: edge_http
+                  timeout: 5s
+                  regex_rewrite: { pattern: { regex: '^/session/(.*)' }, substitution: '/v1/\1/user' }
+                typed_per_filter_config: *unasked
+              - match: { prefix: / }
+                route: { cluster: service }
+
+          http_filters:
+          # The client's identity headers go first, in any spelling.
+          - name: strip
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+              mutations:
+                request_mutations: &identity
+                - remove_on_match: { key_matcher: { safe_regex: { regex: 'x[\W_]session[\W_].*' } } }
+                request_trailers_mutations: *identity
+          - name: edge
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz
+              grpc_service: { envoy_grpc: { cluster_name: edge_grpc }, timeout: 5s }
+              failure_mode_allow: false
+              status_on_error: { code: ServiceUnavailable }
+          - name: router
+            typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router }
+
+          # Without an answer from the edge, Envoy gives the edge's own 503.
+          local_reply_config:
+            mappers:
+            - filter:
+                extension_filter:
+                  name: edge_failed
+                  typed_config:
+                    "@type": type.googleapis.com/envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter
+                    expression: response.code_details == 'ext_authz_error' || xds.cluster_name == 'edge_http'
+              status_code: 503
+              headers_to_add:
+              - header: { key: retry-after, value: "1" }
+              - header: { key: cache-control, value: no-store }
+              body_format_override:
+                json_format: { code: unavailable, message: Your session cannot be checked right now. Please try again. }
+
+  clusters:
+  - name: service
+    load_assignment:
+      cluster_name: service
+      endpoints: [{ lb_endpoints: [{ endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 8000 } } } }] }]
+  - name: edge_http
+    load_assignment:
+      cluster_name: edge_http
+      endpoints: [{ lb_endpoints: [{ endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 7480 } } } }] }]
+  - name: edge_grpc
+    load_assignment:
+      cluster_name: edge_grpc
+      endpoints: [{ lb_endpoints: [{ endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 7481 } } } }] }]
+    typed_extension_protocol_options:
+      envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+        "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+        explicit_http_config: { http2_protocol_options: {} }

@@ -1,0 +1,116 @@
+"""Verifies the header x-session-assertion. Copy this file, and `pip install "pyjwt[crypto]"`.
+
+    verifier = Verifier("http://127.0.0.1:7480/.well-known/jwks.json", "https://shop.example", "shop")
+    answer = verifier.verify(request.headers.get("x-session-assertion"))
+    if answer.kind == "valid":
+        print(answer.claims.get("sub"), answer.claims["sid"])
+"""
+
+import http.client
+import math
+import re
+import threading
+import time
+from contextlib import closing
+from typing import NamedTuple, Optional
+from urllib.parse import urlsplit
+
+import jwt
+
+TYPE = "coatcheck+jwt"
+# The least time between two fetches for an unknown key, which anybody can name, or after a failure.
+COOLDOWN_S = 1
+# The time by which an assertion may be from the future before this clock counts as wrong.
+SKEW_MAX_S = 1
+FETCH_TIMEOUT_S = 5
+# Far more than an edge's 8 keys take.
+KEYS_BYTES_MAX = 65_536
+
+
+class Verification(NamedTuple):
+    """`valid` has claims. `invalid` is for no-assertion, expired or refused. `unavailable` is a
+    503, for keys or clock. `expired` says nothing of the session: the request took too long."""
+
+    kind: str
+    reason: Optional[str] = None
+    claims: Optional[dict] = None
+
+
+class _KeysUnavailable(Exception):
+    pass
+
+
+class Verifier:
+    """One for the process; threads may share it. The tolerance adds to the bound. Raises
+    ValueError for an argument that breaks its bound."""
+
+    def __init__(self, jwks_url, issuer, audience, *, clock_tolerance_s=0, keys_max_age_s=30):
+        if not re.match(r"https://|http://(localhost|127\.0\.0\.1|\[::1\])(:\d+)?/", jwks_url):
+            raise ValueError("jwks_url must be a URL with https, or with http on loopback")
+        if not issuer or not audience:
+            raise ValueError("issuer and audience must not be empty")
+        if not 0 <= clock_tolerance_s <= 1:
+            raise ValueError("clock_tolerance_s must be from 0 to 1")
+        if not 0 <= keys_max_age_s <= 600:
+            raise ValueError("keys_max_age_s must be from 0 to 600")
+        self._url = urlsplit(jwks_url)
+        self._expected = {"algorithms": ["EdDSA"], "issuer": issuer, "audience": audience}
+        self._tolerance_s = clock_tolerance_s
+        self._keys_max_age_s = keys_max_age_s
+        self._fetched = ({}, -math.inf)
+        self._failed_at = -math.inf
+        self._fetching = threading.Lock()
+
+    def verify(self, assertion) -> Verification:
+        """Judges the header's value. It blocks while it fetches keys."""
+        if not isinstance(assertion, str) or assertion == "":
+            return Verification("invalid", "no-assertion")
+        try:
+            header = jwt.get_unverified_header(assertion)
+            is_ours = (header.get("alg"), header.get("typ")) == ("EdDSA", TYPE)
+            key = self._key(header.get("kid")) if is_ours else None
+            if key is None:
+                return Verification("invalid", "refused")
+            # PyJWT drops the fraction of `exp`, so the times are checked below.
+            options = {"require": ["iat", "exp", "sid"], "verify_exp": False, "verify_iat": False}
+            claims = jwt.decode(assertion, key, options=options, **self._expected)
+        except _KeysUnavailable:
+            return Verification("unavailable", "keys")
+        except (jwt.PyJWTError, ValueError, RecursionError):
+            return Verification("invalid", "refused")
+        now = time.time()
+        if now >= claims["exp"] + self._tolerance_s:
+            return Verification("invalid", "expired")
+        if claims["iat"] > now + SKEW_MAX_S:
+            return Verification("unavailable", "clock")
+        return Verification("valid", claims=claims)
+
+    def _key(self, kid):
+        if self._is_due(kid):
+            with self._fetching:
+                if self._is_due(kid):
+                    self._fetch()
+        return self._fetched[0].get(kid)
+
+    def _is_due(self, kid):
+        keys, fetched_at = self._fetched
+        age_s = time.monotonic() - fetched_at
+        return age_s >= self._keys_max_age_s or (kid not in keys and age_s >= COOLDOWN_S)
+
+    def _fetch(self):
+        """Fetches the keys. It follows no redirect and takes no proxy from the environment."""
+        url, asked_at = self._url, time.monotonic()
+        if asked_at < self._failed_at + COOLDOWN_S:
+            raise _KeysUnavailable
+        connect = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
+        try:
+            with closing(connect(url.netloc, timeout=FETCH_TIMEOUT_S)) as connection:
+                connection.request("GET", url._replace(scheme="", netloc="").geturl())
+                response = connection.getresponse()
+                if response.status != 200:
+                    raise OSError(f"status {response.status}")
+                published = jwt.PyJWKSet.from_json(response.read(KEYS_BYTES_MAX))
+        except Exception as error:
+            self._failed_at = time.monotonic()
+            raise _KeysUnavailable from error
+        self._fetched = ({key.key_id: key.key for key in published.keys}, asked_at)
