@@ -63,7 +63,7 @@ export class SessionGate<Native> {
         state.hasResponded = true;
         const cookies = state.cookies?.take() ?? [];
         for (const cookie of cookies) headers.append("set-cookie", cookie);
-        // No cache may hand a token to others, nor the back button show a page after the logout.
+        // No cache may hand a token to others, or keep a page beyond a logout in this browser.
         if (cookies.length > 0 || (state.token !== undefined && !headers.has("cache-control"))) {
           headers.set("cache-control", "no-store");
         }
