@@ -14,6 +14,7 @@ import { print } from "../support/print.js";
 import {
   type Answer,
   BOUND_MS,
+  importedCookie,
   send,
   type Sent,
   type Site,
@@ -24,7 +25,12 @@ import { type Ports, PROXIES, type ProxyName, startProxy } from "./start-proxy.j
 
 const IDENTITY = Object.keys(identityHeaders());
 const ROUTES = ["/", "/public/", "/payment", "/login"];
-const CLEARED = ["__Host-session", "__Host-session-csrf", "connect.sid"];
+const COOKIES = [
+  "__Host-session",
+  "__Host-session-csrf",
+  "__Secure-session-recovery",
+  "connect.sid",
+];
 const EVIL = "https://evil.example";
 /** A port on which nothing listens. */
 const DEAD = 1;
@@ -213,26 +219,26 @@ describe.each(PROXIES)("%s", (name) => {
   });
 
   it("hands on every cookie with no-store, whatever the answer is", async () => {
-    const token = await site.logIn({ subject: name });
-    await site.sessions.revokeSubject(name);
-    const headers = { cookie: `__Host-session=${token}; connect.sid=old` };
     const own = "set-cookie=own%3D1&cache-control=max-age%3D60";
     const rows = [
-      [port, "/", /^401 revoked/, CLEARED],
-      [port, `/public/?${own}`, /^200/, [...CLEARED, "own"]],
-      [port, `/public/?${own}&status=500`, /^500/, [...CLEARED, "own"]],
-      [await ownProxy(name, { service: DEAD }), "/public/", /^50[23]$/, CLEARED],
+      [port, "/payment", /^403 insufficient-aal/, COOKIES],
+      [port, `/public/?${own}`, /^200/, [...COOKIES, "own"]],
+      [port, `/public/?${own}&status=500`, /^500/, [...COOKIES, "own"]],
+      [await ownProxy(name, { service: DEAD }), "/public/", /^50[23]$/, COOKIES],
     ] as const;
 
     for (const [to, path, verdict, cookies] of rows) {
-      const answer = await send(to, path, { headers });
+      const answer = await send(to, path, { headers: { cookie: await importedCookie(site) } });
 
       expect(answer.verdict).toMatch(verdict);
       expect(cookiesIn(answer), path).toEqual(cookies);
       expect(answer.headers["cache-control"], path).toContain("no-store");
       expect(Object.keys(answer.headers).join()).not.toMatch(/x-coatcheck|x-session/);
     }
-    expect(cookiesIn(await send(port, `/login?${own}`, { headers }))).toEqual(["own"]);
+    const login = await send(port, "/login?set-cookie=__Host-session%3Dnew", {
+      headers: { cookie: await importedCookie(site) },
+    });
+    expect(login.headers["set-cookie"]).toEqual(["__Host-session=new"]);
   });
 
   it("leaves the service its statuses, and its caching if it names any", async () => {

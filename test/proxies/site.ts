@@ -1,4 +1,4 @@
-import { generateKeyPairSync } from "node:crypto";
+import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import {
@@ -11,7 +11,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 
+import { sign } from "#client/web/signatures.js";
+import { call, connect } from "#server/cli/operator/connection.js";
 import { type CreateOptions, createSessionClient, type SessionClient } from "@coatcheck/client";
+import { ImportSessionsRequest } from "@coatcheck/proto";
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { parseDocument } from "yaml";
 
@@ -25,6 +28,7 @@ export const BOUND_MS = 4_000;
 /** The environment in which Python finds the shipped verifier, and writes nothing beside it. */
 export const PYTHON_ENV = { PYTHONPATH: `${ROOT}server/edge`, PYTHONDONTWRITEBYTECODE: "1" };
 
+const SECRET = "a secret of at least thirty-two bytes";
 const SHIPPED_RULES = `${ROOT}server/edge/edge.yaml`;
 
 /** All that is behind a proxy: an authority, an edge whose line to it can be cut, and a service. */
@@ -68,6 +72,20 @@ export async function startSite(defer: Scope["defer"]): Promise<Site> {
   };
 }
 
+/** Imports a session of express-session, and returns its cookie. The edge answers it with four. */
+export async function importedCookie({ line }: Site): Promise<string> {
+  const connection = connect({ target: line.address });
+  const foreignId = randomUUID();
+  const items = [{ foreignId, session: { subject: foreignId } }];
+  await call(
+    connection,
+    connection.sessions.importSessions.bind(connection.sessions),
+    ImportSessionsRequest.create({ tenantId: "acme", items }),
+  );
+  connection.close();
+  return `connect.sid=s:${foreignId}.${sign(foreignId, SECRET)}`;
+}
+
 /** Starts `coatcheck edge`, by default on the shipped file. */
 export async function startEdgeProcess(
   { defer, line }: Pick<Site, "defer" | "line">,
@@ -84,12 +102,14 @@ export async function startEdgeProcess(
 function writeRules(folder: string): string {
   const { privateKey } = generateKeyPairSync("ed25519");
   writeFileSync(join(folder, "key.pem"), privateKey.export({ type: "pkcs8", format: "pem" }));
+  writeFileSync(join(folder, "secret"), SECRET);
   const rules = parseDocument(readFileSync(SHIPPED_RULES, "utf8"));
   rules.setIn(["rules", "user", "audience"], "shop");
   rules.setIn(["rules", "user", "attributes"], ["note"]);
   rules.set("assertions", { issuer: "https://shop.example", key_files: ["key.pem"] });
-  rules.set("csrf", { secret_files: ["key.pem"] });
-  rules.set("express_session", { secret_files: ["key.pem"] });
+  rules.set("cookie", { recovery_path: "/login" });
+  rules.set("csrf", { secret_files: ["secret"] });
+  rules.set("express_session", { secret_files: ["secret"] });
   writeFileSync(join(folder, "edge.yaml"), rules.toString());
   return join(folder, "edge.yaml");
 }

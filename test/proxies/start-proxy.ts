@@ -26,15 +26,15 @@ export interface Ports {
 
 const FILES = { nginx: "nginx.conf", Caddy: "Caddyfile", Envoy: "envoy.yaml" };
 
-/** Starts a proxy on its shipped file with other ports, and waits until it listens. */
+/** Starts a proxy on its shipped file with other ports, and waits until it listens. `edit` is for benchmarks. */
 export async function startProxy(
   scope: Scope,
   name: ProxyName,
-  { http, grpc, service }: Ports,
+  { http, grpc, service, edit = String }: Ports & { readonly edit?: (shipped: string) => string },
 ): Promise<{ port: number; child: Child }> {
   const port = await freePort();
   const ports: Record<string, number> = { 8080: port, 8000: service, 7480: http, 7481: grpc };
-  const text = readFileSync(`${ROOT}server/edge/${FILES[name]}`, "utf8");
+  const text = edit(readFileSync(`${ROOT}server/edge/${FILES[name]}`, "utf8"));
   const folder = mkdtempSync(join(scope.folder, name));
   const file = join(folder, FILES[name]);
   writeFileSync(
