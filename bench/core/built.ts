@@ -54,7 +54,7 @@ function build(): string {
     symlinkSync(`${ROOT}${name}/node_modules`, join(root, name, "node_modules"));
   }
   for (const folder of TOOL_FOLDERS) compile(folder, join(root, folder));
-  for (const path of ["server/lua", "proto/descriptors.binpb"]) {
+  for (const path of ["server/lua", "server/edge", "proto/descriptors.binpb"]) {
     cpSync(ROOT + path, join(root, path), { recursive: true });
   }
   // The applications of the rivals are JavaScript already, and have libraries of their own.

@@ -3,7 +3,8 @@ local requests, turn = {}, 0
 
 function init(args)
   for cookie in io.lines(args[2]) do
-    requests[#requests + 1] = wrk.format(args[1], nil, { Cookie = cookie })
+    wrk.headers.Cookie = cookie
+    requests[#requests + 1] = wrk.format(args[1])
   end
 end
 
@@ -12,8 +13,9 @@ function request()
   return requests[turn]
 end
 
-function done(summary)
+function done(summary, latency)
   local e = summary.errors
   local failed = e.connect + e.read + e.write + e.status + e.timeout
-  print(('{"count":%d,"seconds":%f,"failed":%d}'):format(summary.requests, summary.duration / 1e6, failed))
+  print(('{"count":%d,"seconds":%f,"failed":%d,"p50Ms":%f,"p99Ms":%f}'):format(
+    summary.requests, summary.duration / 1e6, failed, latency:percentile(50) / 1e3, latency:percentile(99) / 1e3))
 end

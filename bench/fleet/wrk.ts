@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -10,21 +11,40 @@ interface Requests {
   readonly url: string;
   /** Sent in turn. */
   readonly cookies: readonly string[];
+  /** Further flags of wrk, which win over the usual ones. */
+  readonly flags?: readonly string[];
+}
+
+/** The requests that were answered, and their latency. */
+export interface Served {
+  readonly count: number;
+  readonly seconds: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
 }
 
 /** Sends requests over 50 connections for 2 s. Throws if any failed or had a status from 400 on. */
 export async function runWrk(
   bench: Bench,
-  { method, url, cookies }: Requests,
-): Promise<{ count: number; seconds: number }> {
-  const file = join(bench.folder, "cookies.txt");
+  { method, url, cookies, flags = [] }: Requests,
+): Promise<Served> {
+  const file = join(bench.folder, `cookies-${randomUUID()}.txt`);
   writeFileSync(file, `${cookies.join("\n")}\n`);
   const load = ["-t1", "--timeout=30s", ...(bench.quick ? ["-c4", "-d1s"] : ["-c50", "-d2s"])];
-  const wrk = startProcess("wrk", [...load, "-s", "bench/fleet/wrk.lua", url, "--", method, file]);
+  const wrk = startProcess("wrk", [
+    ...load,
+    ...flags,
+    "-s",
+    "bench/fleet/wrk.lua",
+    url,
+    "--",
+    method,
+    file,
+  ]);
   const { code } = await wrk.exited;
   assert(code !== 127, "This scenario needs wrk: apt install wrk, or brew install wrk");
   const [line] = await wrk.waitForLine(/^\{.*/);
-  const done = JSON.parse(line) as { count: number; seconds: number; failed: number };
+  const done = JSON.parse(line) as Served & { failed: number };
   assert(done.failed === 0, `${done.failed} of ${done.count} failed at ${url}`);
   return done;
 }

@@ -1,6 +1,6 @@
-import { caddy, nginx, python } from "./programs.js";
+import { caddy, nginx, python, traefik } from "./programs.js";
 
 /** Installs before the tests begin, so that no two do it at once and none runs out of time. */
 export function setup(): void {
-  for (const find of [nginx, python, caddy]) find();
+  for (const find of [nginx, python, caddy, traefik]) find();
 }

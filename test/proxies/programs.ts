@@ -35,6 +35,11 @@ export function caddy(): string {
   return onPath("caddy") ?? fromCondaForge("caddy", CADDY) ?? buildCaddy();
 }
 
+/** Undefined where it would have to be built. */
+export function traefik(): string | undefined {
+  return onPath("traefik") ?? fromCondaForge("traefik", "3.7.1");
+}
+
 function buildCaddy(): string {
   if (onPath("go") === undefined)
     throw new Error("This needs caddy, or micromamba or go to get it");

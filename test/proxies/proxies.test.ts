@@ -11,6 +11,7 @@ import { startCutProxy } from "../../demo/cut-proxy.js";
 import { eventually } from "../support/eventually.js";
 import { listeningPort } from "../support/free-port.js";
 import { print } from "../support/print.js";
+import { traefik } from "./programs.js";
 import {
   type Answer,
   BOUND_MS,
@@ -23,6 +24,7 @@ import {
 } from "./site.js";
 import { type Ports, PROXIES, type ProxyName, startProxy } from "./start-proxy.js";
 
+const ALL: readonly ProxyName[] = traefik() === undefined ? PROXIES : [...PROXIES, "Traefik"];
 const IDENTITY = Object.keys(identityHeaders());
 const ROUTES = ["/", "/public/", "/payment", "/login"];
 const COOKIES = [
@@ -80,7 +82,7 @@ function expectRefusal({ verdict, headers, json }: Answer, expected: string): vo
   });
 }
 
-describe.each(PROXIES)("%s", (name) => {
+describe.each(ALL)("%s", (name) => {
   let port: number;
   beforeAll(async () => {
     ({ port } = await startProxy(site, name, site.ports));
@@ -365,7 +367,7 @@ async function firstRefusal(
 describe("every proxy", () => {
   it("refuses a revoked session within the bound while the edge hears nothing", async () => {
     const proxies = await Promise.all(
-      PROXIES.map(async (name) => ({ name, port: await ownProxy(name) })),
+      ALL.map(async (name) => ({ name, port: await ownProxy(name) })),
     );
     const token = await site.logIn({ subject: "cut" });
     for (const { port } of proxies) expect((await send(port, "/", { token })).verdict).toBe("200");

@@ -1,15 +1,13 @@
-import { once } from "node:events";
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
-import { connect } from "node:net";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 import { type Child, ROOT, startProcess } from "../support/child.js";
 import { eventually } from "../support/eventually.js";
 import { freePort } from "../support/free-port.js";
-import { caddy, envoy, nginx } from "./programs.js";
+import { caddy, envoy, nginx, traefik } from "./programs.js";
 
 export const PROXIES = ["nginx", "Caddy", "Envoy"] as const;
-export type ProxyName = (typeof PROXIES)[number];
+export type ProxyName = (typeof PROXIES)[number] | "Traefik";
 
 /** A private folder, and a way to have things ended. */
 export interface Scope {
@@ -24,7 +22,12 @@ export interface Ports {
   readonly service: number;
 }
 
-const FILES = { nginx: "nginx.conf", Caddy: "Caddyfile", Envoy: "envoy.yaml" };
+const FILES = {
+  nginx: "nginx.conf",
+  Caddy: "Caddyfile",
+  Envoy: "envoy.yaml",
+  Traefik: "traefik.yaml",
+};
 
 /** Starts a proxy on its shipped file with other ports, and waits until it listens. `edit` is for benchmarks. */
 export async function startProxy(
@@ -41,20 +44,20 @@ export async function startProxy(
     file,
     text.replaceAll(/\b\d{4}\b/g, (shipped) => String(ports[shipped] ?? shipped)),
   );
-  const child = launch(name, file, folder);
+  const child = launch(name, file, port);
   scope.defer(() => child.kill());
   await eventually(async () => {
     if (child.hasEnded) return true;
-    const socket = connect(port, "127.0.0.1");
-    await once(socket, "connect");
-    return socket.destroy();
+    // Traefik listens before it has routes. No proxy asks anybody about this path.
+    return (await fetch(`http://127.0.0.1:${port}/;`, { method: "HEAD" })).status !== 404;
   });
   if (child.hasEnded) throw new Error(`${name} did not start: ${child.stderr}`);
   return { port, child };
 }
 
 /** Runs each as one process with one worker. */
-function launch(name: ProxyName, file: string, folder: string): Child {
+function launch(name: ProxyName, file: string, port: number): Child {
+  const folder = dirname(file);
   switch (name) {
     case "nginx":
       return startProcess(nginx(), [
@@ -69,6 +72,12 @@ function launch(name: ProxyName, file: string, folder: string): Child {
       return startProcess(caddy(), ["run", "--config", file], {
         env: { XDG_CONFIG_HOME: folder, XDG_DATA_HOME: folder, GOMAXPROCS: "1" },
       });
+    case "Traefik":
+      return startProcess(traefik() ?? "traefik", [
+        `--entrypoints.site.address=127.0.0.1:${port}`,
+        `--providers.file.filename=${file}`,
+        "--global.checknewversion=false",
+      ]);
     case "Envoy":
       return startProcess(envoy(), [
         "-c",
