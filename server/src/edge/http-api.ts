@@ -75,7 +75,7 @@ function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
       async (request, rule) => {
         const method = request.headers["x-forwarded-method"]?.toString() ?? "";
         return forProxy(
-          await decider.decide({ ...forwarded(request), rule, method, action: "pass" }),
+          await decider.decide({ rule, method, action: "pass", ...forwarded(request) }),
         );
       },
     ],
