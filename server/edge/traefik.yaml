@@ -7,8 +7,8 @@
 http:
   # Traefik resolves dots and doubled slashes first, and sends the service the path that it matched.
   routers:
-    # Paths that a service may still read as another route. They get 418.
-    ambiguous: { priority: 3, rule: 'PathRegexp(`(?i)/\.\.|[;#\x5c\x00-\x1f]|%(2[35ef]|3b|5c)`)', service: noop@internal }
+    # Paths that a service may still read as another route get 418. So does h2c: requests in it would pass unchecked.
+    ambiguous: { priority: 3, rule: 'PathRegexp(`(?i)/\.\.|[;#\x5c\x00-\x1f]|%(2[35ef]|3b|5c)`) || HeaderRegexp(`Upgrade`, `(?i)h2c`)', service: noop@internal }
     public:    { priority: 2, rule: 'PathPrefix(`/public/`)', middlewares: [answer, public], service: service }
     payment:   { priority: 2, rule: 'PathRegexp(`(?i)^/payment`)', middlewares: [answer, payment], service: service }
     login:     { priority: 2, rule: 'Path(`/login`)', middlewares: [nobody], service: service }

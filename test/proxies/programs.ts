@@ -52,10 +52,15 @@ function buildCaddy(): string {
 function fromCondaForge(name: string, version: string): string | undefined {
   if (onPath("micromamba") === undefined) return undefined;
   const options = ["--yes", "--quiet", "--no-deps", "--channel=conda-forge"];
-  const folder = installOnce(`${name}-${version}`, (prefix) => {
-    run("micromamba", ["create", ...options, "--prefix", prefix, `${name}=${version}`]);
-  });
-  return `${folder}/bin/${name}`;
+  try {
+    const folder = installOnce(`${name}-${version}`, (prefix) => {
+      run("micromamba", ["create", ...options, "--prefix", prefix, `${name}=${version}`]);
+    });
+    return `${folder}/bin/${name}`;
+  } catch {
+    // It has printed why. The channel does not have every program for every machine.
+    return undefined;
+  }
 }
 
 function onPath(name: string): string | undefined {

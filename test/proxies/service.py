@@ -22,6 +22,7 @@ def application(environ, start_response):
     answer = verifier.verify(environ.get("HTTP_X_SESSION_ASSERTION"))
     told = {name[5:]: value for name, value in environ.items() if name.startswith("HTTP_") and value}
     told["verdict"] = answer.reason or "valid for " + answer.claims["sub"]
+    told["path"] = environ["RAW_URI"]
     told["body"] = read_body(environ).decode()
     start_response(wanted.pop("status", "200") + " Asked", list(wanted.items()))
     return [json.dumps(told).encode()]
@@ -51,6 +52,9 @@ class Handler(WSGIRequestHandler):
         )
         self.rfile.read(1)
         return False
+
+    def get_environ(self):
+        return {**super().get_environ(), "RAW_URI": self.path}
 
     def log_message(self, *_):
         pass

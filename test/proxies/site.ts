@@ -76,7 +76,7 @@ export async function startSite(defer: Scope["defer"]): Promise<Site> {
 export async function importedCookie({ line }: Site): Promise<string> {
   const connection = connect({ target: line.address });
   const foreignId = randomUUID();
-  const items = [{ foreignId, session: { subject: foreignId } }];
+  const items = [{ foreignId, session: { subject: randomUUID() } }];
   await call(
     connection,
     connection.sessions.importSessions.bind(connection.sessions),
