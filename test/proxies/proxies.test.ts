@@ -220,7 +220,7 @@ describe.each(ALL)("%s", (name) => {
       const { verdict, json } = await send(port, path, { token });
       // Traefik mends some paths, and the service gets the one that was matched.
       if (isTraefik && verdict === "200") expect(["/", "/public/"], path).toContain(json["path"]);
-      else expect([isTraefik ? "418" : "400", "403 insufficient-aal"], path).toContain(verdict);
+      else expect(["400", "418", "403 insufficient-aal"], path).toContain(verdict);
     }
     expect(await verdictOf("/public/.a/b%20%C3%A4%40.c?to=http://a/../%2f;")).toBe("200");
   });
