@@ -9,7 +9,10 @@ permissions:
 jobs:
   pack:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 15
+    env: { npm_config_ignore_scripts: "true" }
+    outputs:
+      checksum: ${{ steps.checksum.outputs.line }}
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: { persist-credentials: false }
@@ -18,17 +21,37 @@ jobs:
       - name: The tag names the version
         run: test "$GITHUB_REF" = "refs/tags/v$(node -p 'require("./package.json").version')"
       - run: npm run release -- --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-      # Uploaded before the tests, which run dependencies that no lock file names.
+      # A later job can replace an artifact, but not this job's output.
+      - id: checksum
+        run: echo "line=$(sha256sum release/SHA256SUMS)" >> "$GITHUB_OUTPUT"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: { name: release, path: release }
+
+  # A job of its own, because it runs dependencies that no lock file names.
+  test:
+    needs: pack
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      actions: read
+      contents: read
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: { persist-credentials: false }
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
+        with: { node-version: 24 }
+      - run: gh run download "$GITHUB_RUN_ID" --name release --dir release
+        env: { GH_TOKEN: "${{ github.token }}" }
       - run: sudo apt-get update && sudo apt-get install -y redis-server
       - run: npm run test:packages -- --tarballs release
 
   publish:
-    needs: pack
+    needs: [pack, test]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     environment: npm
+    # Whatever runs in this job can publish, so no dependency's install script does.
+    env: { npm_config_ignore_scripts: "true" }
     permissions:
       actions: read
       contents: read
@@ -40,4 +63,7 @@ jobs:
         with: { node-version: 24 }
       - run: gh run download "$GITHUB_RUN_ID" --name release --dir release
         env: { GH_TOKEN: "${{ github.token }}" }
+      - name: The checksums are those that were packed
+        run: echo "$CHECKSUM" | sha256sum --check
+        env: { CHECKSUM: "${{ needs.pack.outputs.checksum }}" }
       - run: npm run release -- --publish https://registry.npmjs.org
