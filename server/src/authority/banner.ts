@@ -140,10 +140,11 @@ function quote(name: string, value: string): string {
   return PLAIN_WORD.test(value) ? value : `'${value.replaceAll("'", "'\\''")}'`;
 }
 
-function grpcurl({ address, config, hasCallers }: BannerFacts): string {
+function grpcurl({ address, config, hasCallers, isFromSource }: BannerFacts): string {
+  const folder = isFromSource ? "proto" : "node_modules/@coatcheck/proto";
   const schema = config.reflection
     ? ""
-    : "-import-path proto -proto coatcheck/v1/session_service.proto ";
+    : `-import-path ${folder} -proto coatcheck/v1/session_service.proto `;
   const key = hasCallers && config.tls?.clientCaPath === undefined;
   return [
     `grpcurl ${security(config)} ${schema}\\`,

@@ -2,13 +2,17 @@ import { formatBanner } from "#server/authority/banner.js";
 import { readEnvironment } from "#server/configuration/environment/read-environment.js";
 import { describe, expect, it } from "vitest";
 
-function bannerFor(environment: NodeJS.ProcessEnv, address = "127.0.0.1:7443"): string {
+function bannerFor(
+  environment: NodeJS.ProcessEnv,
+  address = "127.0.0.1:7443",
+  isFromSource = true,
+): string {
   return formatBanner({
     address,
     version: "0.0.0",
     config: readEnvironment(environment),
     hasCallers: false,
-    isFromSource: true,
+    isFromSource,
     isColoured: false,
   });
 }
@@ -107,5 +111,11 @@ describe("the banner", () => {
     expect(bannerFor({ COATCHECK_MAX_STALENESS: "1s" })).toContain("no cache is staler than 1 s");
     expect(bannerFor({})).toContain("-import-path proto");
     expect(bannerFor({ COATCHECK_REFLECTION: "1" })).not.toContain("-import-path");
+  });
+
+  it("points to the schema's package where it runs from an installed one", () => {
+    expect(bannerFor({}, undefined, false)).toContain(
+      "-import-path node_modules/@coatcheck/proto ",
+    );
   });
 });
