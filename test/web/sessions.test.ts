@@ -237,7 +237,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     await browser.post((c) => (late = c));
 
     await expect(late?.rotate({ trigger: "privilege-change" })).rejects.toThrow("has begun");
-    await expect(late?.login({ subject: "bob" })).rejects.toThrow("has begun");
+    await expect(late?.login({ subject: "bob" })).rejects.toThrow("has begun. Await");
 
     expect((await browser.get("user")).is).toBe("200 ada");
   });

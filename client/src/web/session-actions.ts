@@ -98,7 +98,7 @@ export class SessionActions<Native> implements RequestSession {
         await sessions.revoke({ token }, { reason: "replaced" });
       }
       try {
-      return await this.#create({ ...details, subject });
+        return await this.#create({ ...details, subject });
       } catch (error) {
         // The token has ended, and a cookie that is answered `rotated` is never cleared.
         this.#forget();
@@ -215,7 +215,9 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   #expectNoResponse(): void {
-    if (this.#state.hasResponded) throw new Error("Cannot set a cookie: the response has begun");
+    if (this.#state.hasResponded) {
+      throw new Error("Cannot set a cookie: the response has begun. Await this call first");
+    }
   }
 
   #deviceOf({ device }: Pick<StartOptions, "device">): DeviceOptions {
