@@ -20,10 +20,7 @@ export const README_CELLS: readonly Cell[] = [
 async function snippet(sandbox: Sandbox, redisUrl?: string): Promise<void> {
   const code = documentedProgram("@coatcheck/client", await sandbox.authority(redisUrl));
   const project = await sandbox.project(documentedLines("install the SDK"));
-  const folder = await sandbox.folderWith(
-    { "try.mjs": `${code}console.log(answer.kind);` },
-    project,
-  );
+  const folder = await sandbox.folderWith({ "try.mjs": code }, project);
   assert.equal(await shell("node try.mjs", folder), "valid\n");
 }
 

@@ -3,6 +3,7 @@ import type { Request, Response } from "express";
 /** Sends server-sent events until the session ends, at whichever instance that happens. */
 export function feed(req: Request, res: Response): void {
   const { signal } = req.coatcheck.follow();
+  res.set("cache-control", "no-store, no-transform"); // Compression would hold the events back.
   res.writeHead(200, { "content-type": "text/event-stream" });
 
   function send(): void {
