@@ -2,8 +2,9 @@ import { startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it, onTestFinished, vi } from "vitest";
 
 import { callersSection, ConfigurationOnDisk, newServiceKey } from "../support/callers.js";
+import { ShiftedClock } from "../support/shifted-clock.js";
 import { onNode } from "./frameworks/http.js";
-import { Browser, connect, ShiftedClock, startApplication } from "./site.js";
+import { Browser, connect, startApplication } from "./site.js";
 
 it("warns once of a service that may not rotate or exchange, though it has no logger", async () => {
   const [reader, writer] = [newServiceKey(), newServiceKey()];
