@@ -189,6 +189,7 @@ describe("the JSON of an edge", () => {
     const headers = { cookie: `__Host-session=${token}` };
     const logout = `${url}/v1/logout/user`;
     expect(await verdict(fetch(logout, { headers }))).toBe("405 bad-request");
+    expect(await (await fetch(logout)).text()).toContain("Use the method POST");
     expect(
       await verdict(
         fetch(logout, { method: "POST", headers: { ...headers, origin: "https://evil.example" } }),

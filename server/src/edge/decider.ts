@@ -49,6 +49,17 @@ interface DeciderParts {
 const WARN_EVERY_MS = 10_000;
 /** The longest rest of a lease that is waited out rather than signed, in ms. */
 const REST_MAX_MS = 250;
+/** Advice in the log, for the refusals of the authority that only an operator can end. */
+const HINTS = new Map([
+  [
+    "caller-unknown",
+    "give the edge a caller's key in COATCHECK_SERVICE_KEY_FILE, or --cert and --key",
+  ],
+  [
+    "caller-not-allowed",
+    "the edge's caller needs every tenant of the file and the role validator, revoker to log out, and issuer to rotate or exchange",
+  ],
+]);
 
 /** Decides about requests, for every protocol alike. */
 export class Decider {
@@ -143,7 +154,10 @@ export class Decider {
     if (clock.monotonicMs() < (this.#warnedAtMs.get(why) ?? -Infinity) + WARN_EVERY_MS) return;
     this.#warnedAtMs.set(why, clock.monotonicMs());
     const trace = reason instanceof Error ? traceOf(reason) : undefined;
-    log.warn({ why, rule: rule.slice(0, 64), trace }, "requests are answered with 503");
+    log.warn(
+      { why, hint: HINTS.get(why), rule: rule.slice(0, 64), trace },
+      "requests are answered with 503",
+    );
   }
 }
 

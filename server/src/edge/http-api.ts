@@ -47,7 +47,7 @@ export function createHttpApi(parts: ApiParts): RequestListener {
     const [method = request.method, reply] = routes.get(start) ?? [];
     if (reply === undefined) return mistake(404, "There is no such path: see /docs");
     if (method !== request.method)
-      return { ...mistake(405, "Use another method"), headers: { allow: method } };
+      return { ...mistake(405, `Use the method ${String(method)}`), headers: { allow: method } };
     return await reply(request, rule);
   }
 
