@@ -12,12 +12,12 @@ export function documentedLines(name: string): string {
   return lines.trim();
 }
 
-/** The README's first program that imports `specifier`, with the authority's address put in. */
-export function documentedProgram(specifier: string, address: string): string {
-  const program = [...read("README.md").matchAll(/^```[jt]s\n([\s\S]*?)^```$/gm)]
+/** A README's first program that imports `specifier`, with the authority's address put in. */
+export function documentedProgram(specifier: string, address: string, page = "README.md"): string {
+  const program = [...read(page).matchAll(/^```[jt]s\n([\s\S]*?)^```$/gm)]
     .map(([, code = ""]) => code)
     .find((code) => code.includes(`from "${specifier}"`));
-  assert(program !== undefined, `The README has no program that imports ${specifier}`);
+  assert(program !== undefined, `${page} has no program that imports ${specifier}`);
   return program.replaceAll("127.0.0.1:7443", address);
 }
 

@@ -15,6 +15,7 @@ export const README_CELLS: readonly Cell[] = [
   { name: "README: the snippet", isCore: true, run: snippet },
   { name: "README: the snippet, on Redis", isCore: true, run: snippetOnRedis },
   { name: "README: the Express example", isCore: true, run: express },
+  { name: "README: the edge", isCore: true, run: edge },
 ];
 
 async function snippet(sandbox: Sandbox, redisUrl?: string): Promise<void> {
@@ -33,6 +34,30 @@ async function snippetOnRedis(sandbox: Sandbox): Promise<void> {
   } finally {
     redis.disconnect();
     await server.stop();
+  }
+}
+
+/** `--grpc` and `/docs` read files that the package has to ship. */
+async function edge(sandbox: Sandbox): Promise<void> {
+  const target = await sandbox.authority();
+  const login = documentedProgram("@coatcheck/client", target, "server/edge/README.md");
+  const token = await shell("node login.mjs", await sandbox.folderWith({ "login.mjs": login }));
+  const modules = `${await sandbox.service()}/node_modules`;
+  const file = `${modules}/@coatcheck/server/edge/edge.yaml`;
+  const args = ["edge", file, "--target", target, "--http", "0", "--grpc", "0"];
+  const child = startProcess(`${modules}/.bin/coatcheck`, args);
+  try {
+    const [, address = ""] = await child.waitForLine(/listens: http (\S+), grpc/);
+    const headers = { "x-forwarded-method": "GET", cookie: `__Host-session=${token.trim()}` };
+    // It listens before it has reached the authority.
+    await eventually(async () => {
+      const answer = await fetch(`http://${address}/v1/auth/user`, { headers });
+      assert.equal(answer.headers.get("x-session-subject"), "ada", await answer.text());
+      return true;
+    });
+    assert.match(await (await fetch(`http://${address}/docs`)).text(), /Coatcheck edge/);
+  } finally {
+    await child.kill();
   }
 }
 
