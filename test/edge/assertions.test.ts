@@ -1,5 +1,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from "node:crypto";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { join } from "node:path";
 
 import { identityOf } from "#server/edge/identity.js";
@@ -7,9 +9,10 @@ import { Signer } from "#server/edge/signer.js";
 import { systemClock } from "@coatcheck/client";
 import { createAssertionVerifier, type VerifierOptions } from "@coatcheck/client/assertions";
 import { decodeJwt, decodeProtectedHeader, SignJWT, UnsecuredJWT } from "jose";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
 import { eventually } from "../support/eventually.js";
+import { listeningPort } from "../support/free-port.js";
 import { runOperator } from "../support/operator.js";
 import { BOUND_MS, ISSUER, startWorld, verdict, type World } from "./world.js";
 
@@ -213,6 +216,29 @@ describe("the verifier (S-63)", () => {
     });
     await world.edge.close();
     expect(await verifierOf(world)(assertion)).toEqual({ kind: "unavailable", reason: "keys" });
+  });
+
+  it("asks once a second for keys that cannot be had, whatever strangers send", async () => {
+    let [fetches, nowMs] = [0, 0];
+    const down = createServer((_, response) => {
+      fetches += 1;
+      response.writeHead(503, { connection: "close" }).end();
+    });
+    await once(down.listen(0, "127.0.0.1"), "listening");
+    onTestFinished(() => {
+      down.close();
+    });
+    const url = `http://127.0.0.1:${listeningPort(down.address())}`;
+    const verify = verifierOf({ url }, { clock: { ...systemClock, monotonicMs: () => nowMs } });
+
+    for (; nowMs < 2_000; nowMs += 100) {
+      expect(await verify(`${btoa('{"alg":"EdDSA"}')}.e30.AAAA`)).toEqual({
+        kind: "unavailable",
+        reason: "keys",
+      });
+    }
+
+    expect(fetches).toBe(2);
   });
 
   it.for([

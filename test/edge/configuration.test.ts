@@ -1,6 +1,10 @@
+import { copyFileSync } from "node:fs";
+import { join } from "node:path";
+
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { startChild } from "../support/child.js";
+import { eventually } from "../support/eventually.js";
 import { ISSUER, startWorld, verdict } from "./world.js";
 
 describe("the file of an edge", () => {
@@ -14,10 +18,31 @@ describe("the file of an edge", () => {
       "key_files[0]: it must be a private Ed25519 key",
     ],
     [{ assertions: { issuer: ISSUER, key_files: ["a.pem", "a.pem"] } }, "the keys must differ"],
+    [{ express_session: { secret_files: ["empty"] } }, "secret_files[0]: it is empty"],
     [{ cookie: { name: "session" } }, "begins with __Host-"],
     [{ csrf: { trusted_origins: ["shop.example/"] } }, "origins in lower case"],
   ])("is refused with its mistake: %j", async ([keys, told]) => {
     await expect(startWorld(keys)).rejects.toThrow(told);
+  });
+
+  it("is followed into a key that is replaced in place, or that comes late", async () => {
+    const { url, folder, edge, configure } = await startWorld();
+    async function published(): Promise<string> {
+      return await (await fetch(`${url}/.well-known/jwks.json`)).text();
+    }
+    const first = await published();
+
+    configure({ assertions: { issuer: ISSUER, key_files: ["late.pem"] } });
+    copyFileSync(join(folder, "b.pem"), join(folder, "late.pem"));
+    edge.reload();
+    expect(await published()).not.toBe(first);
+
+    // The first may still be noticed by the change of the text.
+    for (const name of ["a.pem", "b.pem"]) {
+      const before = await published();
+      copyFileSync(join(folder, name), join(folder, "late.pem"));
+      await eventually(async () => (await published()) !== before);
+    }
   });
 
   it("is followed, and changes nothing where it cannot be used", async () => {

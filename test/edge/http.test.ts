@@ -103,6 +103,18 @@ describe("forward-auth", () => {
     });
   });
 
+  it("keeps public routes open to a browser whose session is long gone", async () => {
+    const { ask } = await startWorld();
+    let token = await (await startWorld()).logIn();
+
+    // More than the authority's limit of misses for one session.
+    for (let asked = 0; asked < 8; asked += 1) {
+      const { status, headers } = await ask("public", token);
+      expect(status).toBe(200);
+      if (headers.get("set-cookie")?.startsWith("__Host-session=;") === true) token = "";
+    }
+  });
+
   it("answers from memory while cut off, and from the bound on with 503", async () => {
     const { ask, logIn, line, clock } = await startWorld();
     const token = await logIn();

@@ -64,10 +64,11 @@ export async function startWorld(
       generateKeyPairSync("ed25519").privateKey.export({ type: "pkcs8", format: "pem" }),
     );
   }
+  writeFileSync(join(folder, "empty"), "");
   writeFileSync(configurationPath, JSON.stringify({ ...FILE, ...keys }));
   const authority = await startTestAuthority({
     maxStalenessMs: BOUND_MS,
-    limits: { eventLoopDelayMaxMs: 0 },
+    limits: { eventLoopDelayMaxMs: 0, missesPerSessionMax: 3 },
     policies: { bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } } },
   });
   const line = await startCutProxy({ targetPort: authority.port });

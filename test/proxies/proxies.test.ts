@@ -1,7 +1,7 @@
 // One table for the shipped configurations, each on its real proxy in front of a Python service.
 
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, request, type RequestListener } from "node:http";
 
 import { identityHeaders } from "#server/edge/identity.js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
@@ -63,6 +63,16 @@ async function ownProxy(name: ProxyName, ports: Partial<Ports> = {}): Promise<nu
   return port;
 }
 
+/** Starts a server that ends with the test, and returns its port. */
+async function ownServer(answer: RequestListener): Promise<number> {
+  const server = createServer(answer);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    server.close().closeAllConnections();
+  });
+  return listeningPort(server.address());
+}
+
 function cookiesIn({ headers }: Answer): string[] {
   return (headers["set-cookie"] ?? []).map((cookie) => cookie.replace(/=.*/, "")).sort();
 }
@@ -122,6 +132,36 @@ describe.each(ALL)("%s", (name) => {
       X_SESSION_ATTRIBUTES: `note=${encodeURIComponent(note)}`,
       verdict: "valid for {env.HOME}$host",
     });
+  });
+
+  it("keeps no checked request waiting for a body that is held back", async () => {
+    const arrived: IncomingMessage[] = [];
+    const own = await ownProxy(name, { service: await ownServer((got) => arrived.push(got)) });
+    const user = bearer(await site.logIn());
+
+    for (const framing of [{ "content-length": 1 }, { "transfer-encoding": "chunked" }]) {
+      request(`http://127.0.0.1:${own}/`, { method: "POST", headers: { ...user, ...framing } })
+        .on("error", () => undefined)
+        .flushHeaders();
+    }
+
+    await eventually(() => arrived.length === 2);
+    expect(arrived.map(({ headers }) => headers["x-session-tenant"])).toEqual(["acme", "acme"]);
+  });
+
+  it("logs no token and no assertion where the service breaks off", async () => {
+    const service = await ownServer(({ url, socket }, response) => {
+      if (url === "/late") response.write("a", () => socket.destroy());
+      else socket.destroy();
+    });
+    const { port: own, child } = await startProxy(site, name, { ...site.ports, service });
+    const token = await site.logIn();
+
+    await expect(send(own, "/late", { token })).rejects.toThrow();
+    expect((await send(own, "/", { token })).verdict).toMatch(/^50[023]$/);
+
+    await child.kill();
+    expect(child.stdout + child.stderr).not.toMatch(/cc1_|eyJ/);
   });
 
   it("is closed by default, and keeps 401 and 403 apart", async () => {
@@ -353,6 +393,8 @@ describe.each(ALL)("%s", (name) => {
       expectRefusal(answer, "401 revoked");
       times.push(Math.ceil(afterMs));
     }
+    // Without the stream each round would wait for the next Sync, a third of L.
+    expect(times.toSorted((one, other) => one - other)[4]).toBeLessThan(BOUND_MS / 6);
     print(`${name}: refused ${times.join(", ")} ms after the revocation`);
   });
 });

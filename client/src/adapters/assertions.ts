@@ -1,4 +1,4 @@
-import { createRemoteJWKSet, errors, jwtVerify, type JWTVerifyGetKey } from "jose";
+import { createRemoteJWKSet, customFetch, errors, jwtVerify, type JWTVerifyGetKey } from "jose";
 
 import { type Clock, systemClock } from "../base/clock.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
@@ -63,7 +63,7 @@ const VERIFIER: Shape<VerifierOptions> = {
   clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
 };
 
-/** The least time between two fetches for a key that is not known, in ms: anybody can name one. */
+/** The least time between two fetches for an unknown key, which anybody can name, or after a failure, in ms. */
 const COOLDOWN_MS = 1_000;
 /** The time by which an assertion may be from the future before this clock counts as wrong, in ms. */
 const SKEW_MAX_MS = 1_000;
@@ -106,14 +106,24 @@ export function createAssertionVerifier(
   };
 }
 
-function remoteKeys({ jwksUrl, keysMaxAgeMs = 30_000 }: VerifierOptions): JWTVerifyGetKey {
+function remoteKeys({
+  jwksUrl,
+  keysMaxAgeMs = 30_000,
+  clock = systemClock,
+}: VerifierOptions): JWTVerifyGetKey {
   const isSafe = /^https:|^http:\/\/(?:localhost|127\.0\.0\.1|\[::1\])(?::\d+)?\//.test(jwksUrl);
   if (!isSafe || !URL.canParse(jwksUrl)) {
     throw new InvalidArgumentError("jwksUrl", "a URL with https, or with http on loopback");
   }
+  let failedAtMs = -Infinity;
   const keys = createRemoteJWKSet(new URL(jwksUrl), {
     cacheMaxAge: keysMaxAgeMs,
     cooldownDuration: COOLDOWN_MS,
+    // The library pauses after a success alone.
+    [customFetch]: async (url, init) => {
+      if (clock.monotonicMs() < failedAtMs + COOLDOWN_MS) throw new KeysUnavailableError();
+      return await fetch(url, init);
+    },
   });
   return async (header, token) => {
     try {
@@ -122,7 +132,9 @@ function remoteKeys({ jwksUrl, keysMaxAgeMs = 30_000 }: VerifierOptions): JWTVer
       const isUnknown =
         error instanceof errors.JWKSNoMatchingKey ||
         error instanceof errors.JWKSMultipleMatchingKeys;
-      throw isUnknown ? error : new KeysUnavailableError();
+      if (isUnknown || error instanceof KeysUnavailableError) throw error;
+      failedAtMs = clock.monotonicMs();
+      throw new KeysUnavailableError();
     }
   };
 }

@@ -11,7 +11,7 @@ export interface FileWatch {
 const SETTLE_MS = 250;
 
 /**
- * Calls back when one of some files has changed. It looks at them at every interval.
+ * Calls back when one of some files has changed. It goes through `paths` at every interval.
  *
  * Notices of the operating system are quicker, but they follow an inode: a file
  * that is replaced by renaming, or a symbolic link that is turned, as Kubernetes
@@ -23,7 +23,7 @@ const SETTLE_MS = 250;
  * a quarter of a second apart have seen the same, and once for all of the files.
  */
 export function watchFiles(
-  paths: readonly string[],
+  paths: Iterable<string>,
   intervalMs: number,
   onChange: () => void,
 ): FileWatch {
@@ -49,8 +49,8 @@ export function watchFiles(
 }
 
 /** Returns a text that differs once a file has been written to or replaced. */
-function stateOf(paths: readonly string[]): string {
-  const states = paths.map((path) => {
+export function stateOf(paths: Iterable<string>): string {
+  const states = [...paths].map((path) => {
     try {
       const { ino, size, ctimeMs } = statSync(path);
       return `${ino} ${size} ${ctimeMs}`;

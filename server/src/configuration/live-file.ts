@@ -1,4 +1,4 @@
-import { type FileWatch, watchFiles } from "../base/file-watch.js";
+import { type FileWatch, stateOf, watchFiles } from "../base/file-watch.js";
 import type { Log } from "../base/log.js";
 import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
 import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";
@@ -6,8 +6,12 @@ import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";
 /** The file, and the function that makes settings of it. */
 interface LiveFileOptions<Settings> {
   readonly path: string;
-  /** Makes the settings, whole. An error refuses the file. */
-  readonly build: (text: string, before: Settings | undefined) => Settings;
+  /** Makes the settings, whole. An error refuses the file. It calls `follow` before it reads another. */
+  readonly build: (
+    text: string,
+    before: Settings | undefined,
+    follow: (path: string) => void,
+  ) => Settings;
   /** Called with each change, before anything else can happen. */
   readonly onChange?: (() => void) | undefined;
   readonly log: Log;
@@ -28,6 +32,8 @@ export class LiveFile<Settings> {
   #current: Settings;
   /** The text that was last tried, taken or refused, so that nothing is said of it twice. */
   #tried: string;
+  /** The other files of that try, each with its state before it was read. */
+  readonly #others = new Map<string, string>();
   #watch: FileWatch | undefined;
 
   /** Reads the file. Throws a `ConfigurationFileError` where it cannot be used. */
@@ -48,7 +54,10 @@ export class LiveFile<Settings> {
    * @public Called as a `LiveSettings`.
    */
   start(): void {
-    this.#watch ??= watchFiles([this.#options.path], LOOK_MS, () => {
+    const paths = {
+      [Symbol.iterator]: () => [this.#options.path, ...this.#others.keys()].values(),
+    };
+    this.#watch ??= watchFiles(paths, LOOK_MS, () => {
       this.reload();
     });
     // It may have changed since it was read.
@@ -64,12 +73,14 @@ export class LiveFile<Settings> {
     this.#watch?.stop();
   }
 
-  /** Reads the file again, where it has changed. Never throws. */
+  /** Reads the file again, where it or one that it names has changed. Never throws. */
   reload(): void {
     const { log, onChange, path } = this.#options;
     try {
       const text = readText(path);
-      if (text === this.#tried) return;
+      const areOthersSame = [...this.#others].every(([other, was]) => stateOf([other]) === was);
+      if (text === this.#tried && areOthersSame) return;
+      this.#others.clear();
       this.#tried = text;
       // An editor that writes in place begins with this, and it would be the default of everything.
       if (text.trim() === "") throw new ConfigurationFileError(`Cannot use ${path}: it is empty`);
@@ -85,7 +96,7 @@ export class LiveFile<Settings> {
   #build(text: string, before: Settings | undefined): Settings {
     const { build, path } = this.#options;
     try {
-      return build(text, before);
+      return build(text, before, (other) => this.#others.set(other, stateOf([other])));
     } catch (error) {
       if (!(error instanceof ConfigurationFileError || error instanceof RangeError)) throw error;
       throw new ConfigurationFileError(`Cannot use ${path}: ${error.message}`);

@@ -1,4 +1,4 @@
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 
 import {
@@ -118,8 +118,12 @@ function followFile(options: EdgeOptions): LiveFile<Gated & { sessions: SessionC
   return new LiveFile({
     path,
     log,
-    build(text, before) {
-      const read = readSettings(text, dirname(path));
+    build(text, before, follow) {
+      const read = readSettings(text, (named) => {
+        const found = resolve(dirname(path), named);
+        follow(found);
+        return found;
+      });
       if (before !== undefined && !isDeepStrictEqual(read.client, before.client)) {
         throw new ConfigurationFileError(
           "other tenants and another cache_entries_max need a restart",

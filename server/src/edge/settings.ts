@@ -1,5 +1,4 @@
 import { createPrivateKey, type KeyObject } from "node:crypto";
-import { resolve } from "node:path";
 
 import { expressSessionCookie, type GateOptions, type Rule } from "@coatcheck/client/http";
 
@@ -29,11 +28,14 @@ export interface EdgeSettings {
   readonly client: { readonly tenantIds: readonly string[]; readonly cacheEntriesMax?: number };
 }
 
+/** Returns the path of a file that the settings name, just before it is read. */
+type Locate = (named: string) => string;
+
 /** Far more than a key or a secret takes. */
 const SECRET_BYTES_MAX = 4_096;
 
-/** Reads a file's text, and the files that it names from its folder. Throws `ConfigurationFileError`. */
-export function readSettings(text: string, folder: string): EdgeSettings {
+/** Reads a file's text, and the files that it names. Throws `ConfigurationFileError`. */
+export function readSettings(text: string, locate: Locate): EdgeSettings {
   const file = parseYaml(text, edgeSchema);
   const { assertions, cache_entries_max: cacheEntriesMax } = file;
   const rules = new Map(
@@ -45,10 +47,10 @@ export function readSettings(text: string, folder: string): EdgeSettings {
     }
   }
   const tenants = new Set([file.tenant, ...[...rules.values()].map(({ tenantId }) => tenantId)]);
-  const keys = readSecrets(folder, "assertions.key_files", assertions?.key_files ?? []).map(toKey);
+  const keys = readSecrets(locate, "assertions.key_files", assertions?.key_files ?? []).map(toKey);
   return {
     rules,
-    gateOptions: toGateOptions(file, folder),
+    gateOptions: toGateOptions(file, locate),
     signer: assertions && new Signer(assertions.issuer, keys),
     client: {
       tenantIds: [...tenants].sort(),
@@ -76,11 +78,11 @@ function toRule(rule: EdgeFile["rules"][string], tenantId: string): EdgeRule {
 
 function toGateOptions(
   { cookie, csrf, express_session: old }: EdgeFile,
-  folder: string,
+  locate: Locate,
 ): GateOptions<EdgeRule> {
-  const secrets = csrf.secret_files && readSecrets(folder, "csrf.secret_files", csrf.secret_files);
+  const secrets = csrf.secret_files && readSecrets(locate, "csrf.secret_files", csrf.secret_files);
   const imported = old && {
-    ...expressSessionCookie(readSecrets(folder, "express_session.secret_files", old.secret_files)),
+    ...expressSessionCookie(readSecrets(locate, "express_session.secret_files", old.secret_files)),
     name: old.name,
   };
   return {
@@ -102,10 +104,12 @@ function toGateOptions(
 }
 
 /** Reads files. An error shows no path: what stands there by mistake may be the secret itself. */
-function readSecrets(folder: string, key: string, paths: readonly string[]): string[] {
+function readSecrets(locate: Locate, key: string, paths: readonly string[]): string[] {
   return paths.map((path, index) => {
     try {
-      return readSmallFile(resolve(folder, path), SECRET_BYTES_MAX).toString("utf8").trim();
+      const secret = readSmallFile(locate(path), SECRET_BYTES_MAX).toString("utf8").trim();
+      if (secret === "") throw new ConfigurationFileError(`${key}[${index}]: it is empty`);
+      return secret;
     } catch (error) {
       if (!(error instanceof UnreadableFileError)) throw error;
       throw new ConfigurationFileError(`${key}[${index}]: it ${error.why}`);
