@@ -36,7 +36,14 @@ paths:
             schema: *text,
             description: The last address is taken for the client's.,
           }
+        - {
+            name: X-Forwarded-Uri,
+            in: header,
+            schema: *text,
+            description: The client's target. It chooses nothing.,
+          }
       responses:
+        "400": { description: X-Forwarded-Uri does not begin with a slash. }
         "200":
           description: The request may go on. Every x-session header is there, percent-encoded, and empty where there is nothing to say.
           headers:

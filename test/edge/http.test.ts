@@ -86,6 +86,15 @@ describe("forward-auth", () => {
     );
   });
 
+  it("refuses a target that is no path, which the proxy cannot have matched", async () => {
+    const { ask } = await startWorld();
+
+    expect(await verdict(ask("public", "", { "x-forwarded-uri": "/a" }))).toBe("200");
+    expect(await verdict(ask("public", "", { "x-forwarded-uri": "http://a/payment" }))).toBe(
+      "400 bad-request",
+    );
+  });
+
   it("refuses a revoked session and clears its cookie, in single headers too", async () => {
     const { ask, logIn, sessions } = await startWorld();
     const token = await logIn();

@@ -254,13 +254,15 @@ describe.each(ALL)("%s", (name) => {
       /public/%252e%252e/payment /public/.%09./payment /payment/../public/ /payment/..%2fpublic/
       //payment /./payment /;a/payment /payment;a /%70ayment /pay%4Dent /PAYMENT /payment.json
       /payment#/../public/ /login/../payment /public/ÿ/../../payment /%70ayment/ÿ /public/.. /%70ublic/
-      http://127.0.0.1:${port}/public/../payment`;
+      http://127.0.0.1:${port}/public/../payment x:http://a/payment http:payment`;
+    const headers = { "x-forwarded-uri": "/", connection: "close, x-forwarded-uri" };
 
     for (const path of tricks.split(/\s+/)) {
-      const { verdict, json } = await send(port, path, { token });
+      const { verdict, json } = await send(port, path, { token, headers });
       // Traefik mends some paths, and the service gets the one that was matched.
       if (isTraefik && verdict === "200") expect(["/", "/public/"], path).toContain(json["path"]);
-      else expect(["400", "418", "403 insufficient-aal"], path).toContain(verdict);
+      else
+        expect(["400", "400 bad-request", "418", "403 insufficient-aal"], path).toContain(verdict);
     }
     expect(await verdictOf("/public/.a/b%20%C3%A4%40.c?to=http://a/../%2f;")).toBe("200");
   });

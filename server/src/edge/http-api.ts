@@ -73,6 +73,9 @@ function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
     "/v1/auth/": [
       undefined,
       async (request, rule) => {
+        // Traefik matches `GET x:http://host/payment` as `/`, and sends the service all after `x:`.
+        if (request.headers["x-forwarded-uri"]?.toString().startsWith("/") === false)
+          return mistake(400, "X-Forwarded-Uri must begin with /");
         const method = request.headers["x-forwarded-method"]?.toString() ?? "";
         return forProxy(
           await decider.decide({ rule, method, action: "pass", ...forwarded(request) }),
