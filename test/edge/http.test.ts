@@ -86,6 +86,15 @@ describe("forward-auth", () => {
     );
   });
 
+  it("refuses a target that is no path, which the proxy cannot have matched", async () => {
+    const { ask } = await startWorld();
+
+    expect(await verdict(ask("public", "", { "x-forwarded-uri": "/a" }))).toBe("200");
+    expect(await verdict(ask("public", "", { "x-forwarded-uri": "http://a/payment" }))).toBe(
+      "400 bad-request",
+    );
+  });
+
   it("refuses a revoked session and clears its cookie, in single headers too", async () => {
     const { ask, logIn, sessions } = await startWorld();
     const token = await logIn();
@@ -101,6 +110,18 @@ describe("forward-auth", () => {
       code: "revoked",
       message: "Tschüß 👋",
     });
+  });
+
+  it("keeps public routes open to a browser whose session is long gone", async () => {
+    const { ask } = await startWorld();
+    let token = await (await startWorld()).logIn();
+
+    // More than the authority's limit of misses for one session.
+    for (let asked = 0; asked < 8; asked += 1) {
+      const { status, headers } = await ask("public", token);
+      expect(status).toBe(200);
+      if (headers.get("set-cookie")?.startsWith("__Host-session=;") === true) token = "";
+    }
   });
 
   it("answers from memory while cut off, and from the bound on with 503", async () => {
