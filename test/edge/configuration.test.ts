@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import { startChild } from "../support/child.js";
 import { eventually } from "../support/eventually.js";
+import { runOperator } from "../support/operator.js";
 import { ISSUER, startWorld, verdict } from "./world.js";
 
 describe("the file of an edge", () => {
@@ -62,6 +63,24 @@ describe("an edge", () => {
     const listen = { metrics: { host: "0.0.0.0", port: 0 } };
 
     await expect(startWorld({}, { listen })).rejects.toThrow("--dangerous-plaintext");
+  });
+
+  it("checks a file without an authority, and beside an edge that has its address", async () => {
+    const { edge } = await startWorld();
+    const check = [
+      "--target",
+      "127.0.0.1:1",
+      "edge",
+      "--check",
+      "--http",
+      edge.addresses.http ?? "",
+    ];
+
+    expect(await runOperator([...check, "server/edge/edge.yaml"])).toMatchObject({
+      code: 0,
+      stderr: "",
+    });
+    expect(await runOperator([...check, "server/edge/envoy.yaml"])).toMatchObject({ code: 2 });
   });
 
   it("starts with the shipped file and no authority, outlives SIGHUP and ends at SIGTERM", async () => {

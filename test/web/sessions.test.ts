@@ -110,6 +110,20 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect([(await browser.get("user")).is, browser.token]).toEqual(["401 malformed", ""]);
   });
 
+  it.for([false, true])(
+    "clears an old cookie that was never imported, unless it is kept: %s",
+    async (keep) => {
+      const { browser } = await openSite(framework, {
+        imported: { name: "sid", idOf: String, keep },
+      });
+      browser.store("sid=an-id-that-was-never-imported; Path=/");
+
+      expect((await browser.get("open")).is).toBe("200 nobody");
+
+      expect(browser.cookie("sid") !== "").toBe(keep);
+    },
+  );
+
   it("answers 503 and keeps the cookie where nobody can say", async () => {
     const { browser, authority, clock } = await openSite(framework);
     await browser.logIn();

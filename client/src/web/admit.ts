@@ -33,6 +33,7 @@ export async function admit<Native>(
   const { importedId } = state;
   if (importedId !== undefined && !isHandshake) await exchange(state, importedId);
   if (state.token !== undefined) await state.validate();
+  clearIfUnknown(state);
 
   const { session } = state;
   if (session !== undefined) {
@@ -44,6 +45,13 @@ export async function admit<Native>(
   if (!isHandshake && claimRotation(state)) await rotate(state);
   const isUnknown = state.validation.kind === "unavailable";
   return isUnknown && whenUnavailable !== "continue" ? state.refuse() : undefined;
+}
+
+/** Clears a cookie that the authority does not know: with every image it would meet the limit of misses. */
+function clearIfUnknown<Native>({ validation, token, cookies, parts }: VisitState<Native>): void {
+  if (validation.kind !== "invalid" || validation.outcome !== "not-found") return;
+  // An old store that is still in use needs its cookie.
+  if (token !== undefined || parts.options.imported?.keep !== true) cookies?.clear();
 }
 
 async function submittedCsrfToken<Native>({ request }: VisitState<Native>): Promise<unknown> {

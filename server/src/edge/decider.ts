@@ -110,12 +110,7 @@ export class Decider {
       await coatcheck.logout();
       return {};
     }
-    const { validation } = coatcheck;
-    if (isOptional && validation.kind === "invalid") {
-      // The refusal clears the cookie. Sent with every image, it would meet the limit of misses: a 503.
-      if (validation.outcome === "not-found") await Promise.allSettled([coatcheck.require()]);
-      return {};
-    }
+    if (isOptional && coatcheck.session === undefined) return {};
     if (action === "show" || audience === undefined || signer === undefined) {
       return { identity: identityOf(await coatcheck.require(demands), attributes) };
     }

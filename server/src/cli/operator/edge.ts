@@ -13,6 +13,7 @@ interface EdgeFlags {
   readonly grpc?: ListenAddress;
   readonly metrics?: ListenAddress;
   readonly dangerousPlaintext?: boolean;
+  readonly check?: boolean;
 }
 
 /** Adds `edge`: the process that a proxy asks, for services in any language. */
@@ -29,6 +30,7 @@ export function addEdgeCommand(program: Command, authority: () => ConnectionOpti
     .option("--grpc <address>", "serve Envoy's ext_authz", listenArgument)
     .option("--metrics <address>", "serve metrics for Prometheus", listenArgument)
     .option("--dangerous-plaintext", "listen beyond this machine, without TLS")
+    .option("--check", "only say whether the file can be used")
     .action(async (file: string, flags: EdgeFlags) => {
       await run(file, flags, authority());
     });
@@ -39,7 +41,8 @@ async function run(
   flags: EdgeFlags,
   connection: ConnectionOptions,
 ): Promise<void> {
-  const { dangerousPlaintext, ...listen } = flags;
+  const { dangerousPlaintext, check = false, ...addresses } = flags;
+  const listen = check ? {} : addresses;
   const serviceKey = readServiceKey();
   const authority = {
     target: connection.target,
@@ -60,6 +63,11 @@ async function run(
     const isTold = error instanceof ConfigurationFileError || error instanceof ListenError;
     throw isTold ? new CommandError(EXIT.usage, error.message) : error;
   });
+  if (check) {
+    await edge.close();
+    console.log(`${configurationPath} can be used`);
+    return;
+  }
   process.on("SIGHUP", edge.reload.bind(edge));
   await untilStopped(async (stop) => {
     const served = Object.entries(edge.addresses).map((pair) => pair.join(" "));
