@@ -134,10 +134,11 @@ describe("the tests", () => {
   });
 
   it("have mutants whose text is found in the code, once", () => {
+    const sources = [...EVERYTHING, ...filesUnder("server/edge", ".conf", "Caddyfile")];
     const lost = filesUnder("test/mutants", ".json")
       .flatMap(({ text }) => JSON.parse(text) as { name: string; file: string; find: string }[])
       .filter(({ file, find }) => {
-        const source = EVERYTHING.find(({ path }) => path === file);
+        const source = sources.find(({ path }) => path === file);
         return source?.text.split(find).length !== 2;
       });
 
