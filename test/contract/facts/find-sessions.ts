@@ -166,6 +166,22 @@ export function describeFind(fact: Fact): void {
         expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 0 });
       },
     );
+
+    fact(
+      "counts a login since the tenant's cutoff, and no longer once it has ended",
+      async (world) => {
+        await createMany(world, {}, 3);
+        await world.revokeTenant();
+        const since = await world.create({ subject: "newcomer" });
+        const filter = { ...ANY, tenantId: TENANT };
+        const query = { partition: PARTITION, filter, after: undefined, most: undefined };
+        expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 1 });
+
+        await world.revoke(since);
+
+        expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 0 });
+      },
+    );
   });
 }
 
