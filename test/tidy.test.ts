@@ -78,7 +78,7 @@ describe("the source", () => {
   });
 
   it("reads the wall clock of a client in named places, for nothing that the authority says", () => {
-    // Each measures this process against itself, but for late accepts, which decide nothing.
+    // No lease rests on another machine's clock. An assertion's expiry does, and its bound says so.
     const named = new Map([
       ["client/src/adapters/assertions.ts", "the expiry of a JWT, which the edge states"],
       ["client/src/base/clock.ts", "the clock itself"],

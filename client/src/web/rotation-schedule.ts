@@ -3,7 +3,7 @@ import type { Clock } from "../base/clock.js";
 import type { Session } from "../base/session.js";
 import { tokenDigest } from "../base/token.js";
 
-/** The tokens that are remembered, at some 150 bytes each. One that is forgotten rotates later. */
+/** The tokens that are remembered, as many as a cache holds by default. One that is forgotten rotates later. */
 const TOKENS_MAX = 100_000;
 /** The pause between two attempts with one token, in ms: it spares an authority that is away. */
 const RETRY_MS = 10_000;
@@ -37,9 +37,10 @@ export class RotationSchedule {
 
   #claim(key: string, firstWaitMs: number): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const dueAtMs = this.#dueAtMs.get(key) ?? nowMs + firstWaitMs;
+    const known = this.#dueAtMs.get(key);
+    const dueAtMs = known ?? nowMs + firstWaitMs;
     const isDue = dueAtMs <= nowMs;
-    this.#dueAtMs.set(key, isDue ? nowMs + RETRY_MS : dueAtMs);
+    if (isDue || known === undefined) this.#dueAtMs.set(key, isDue ? nowMs + RETRY_MS : dueAtMs);
     return isDue;
   }
 }
