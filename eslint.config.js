@@ -17,7 +17,7 @@ const PACKAGE_DIRS = {
   "client/**/*.ts": ["client"],
   "server/**/*.ts": ["server"],
   // They see everything, nothing sees them.
-  "{demo,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
+  "{demo,fixtures,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
 };
 
 const GRPC = "^@grpc/|^grpc-health-check$";
@@ -113,7 +113,7 @@ const CLOCK_PROPERTIES = [
 ].map(([object, property]) => ({ object, property, message: "Take a Clock." }));
 
 export default defineConfig(
-  globalIgnores(["**/dist/", "proto/src/gen/", "bench/results/", "test/fixtures/", ".ci/work/"]),
+  globalIgnores(["**/dist/", "proto/src/gen/", "bench/results/", ".ci/work/"]),
   { linterOptions: { reportUnusedDisableDirectives: "error" } },
   {
     files: ["**/*.{js,mjs}"],

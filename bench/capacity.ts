@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 
 import { format, resolveConfig } from "prettier";
 
-import { ROOT } from "../test/support/child.js";
+import { ROOT } from "../fixtures/child.js";
 import { capacityTables } from "./capacity/tables.js";
 import { runCommand } from "./core/command.js";
 import { readResults } from "./report/results.js";

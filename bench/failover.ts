@@ -1,4 +1,4 @@
-import { RedisTrio } from "../test/support/redis-trio.js";
+import { RedisTrio } from "../fixtures/redis-trio.js";
 import { type Round, runRound } from "./failovers/round.js";
 
 /*

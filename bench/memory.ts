@@ -1,4 +1,4 @@
-import { startKeyedAuthority } from "../test/support/keyed-authority.js";
+import { startKeyedAuthority } from "../fixtures/keyed-authority.js";
 import { attributesOf, DEVICE, type OwnRedis, printRow, withOwnRedis } from "./lib/own-redis.js";
 
 /*

@@ -1,9 +1,9 @@
 import { availableParallelism, cpus, loadavg } from "node:os";
 import { parseArgs } from "node:util";
 
-import { productOf, REDIS_PROGRAM } from "../test/support/redis-program.js";
-import { startRedisServer } from "../test/support/redis-server.js";
-import { freshNamespace, startReplica } from "../test/support/replica.js";
+import { productOf, REDIS_PROGRAM } from "../fixtures/redis-program.js";
+import { startRedisServer } from "../fixtures/redis-server.js";
+import { freshNamespace, startReplica } from "../fixtures/replica.js";
 import { START_TIMEOUT_MS } from "./rivals/app-process.js";
 import { COATCHECK, type Contestant, RACERS, SILENCED } from "./rivals/contestants.js";
 import { installedVersions, installRivals } from "./rivals/install.js";

@@ -4,14 +4,14 @@ import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
 import {
   DEMO_NAMESPACE,
-  freePort,
   startAuthority,
   startService,
   type Actor,
   type AuthorityProcess,
   type Service,
-} from "./cast.js";
-import { startCutProxy, type CutProxy } from "./cut-proxy.js";
+} from "../fixtures/actors/start.js";
+import { startCutProxy, type CutProxy } from "../fixtures/cut-proxy.js";
+import { freePort } from "../fixtures/free-port.js";
 import { createNarrator, type Narrator } from "./narrator.js";
 
 /*

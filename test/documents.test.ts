@@ -3,10 +3,10 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
+import { ROOT } from "../fixtures/child.js";
 import { TABLES } from "../scripts/document-tables.js";
 import { DOCUMENTS, renderDocument } from "../scripts/documents.js";
 import { readFixedLimits } from "../scripts/fixed-limits.js";
-import { ROOT } from "./support/child.js";
 import { filesUnder } from "./support/files.js";
 
 describe("the tables of the documents", () => {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "./support/child.js";
+import { ROOT } from "../fixtures/child.js";
 import { citationsIn } from "./support/labels.js";
 
 /** The number of rows in each part. They are never more, as the descriptions do not change. */

@@ -6,7 +6,7 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "./support/child.js";
+import { ROOT } from "../fixtures/child.js";
 import { filesUnder, type SourceFile } from "./support/files.js";
 import {
   citationsIn,

@@ -5,9 +5,9 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
+import { ROOT } from "../fixtures/child.js";
 import { readManifest, WORKSPACES } from "../scripts/release/manifests.js";
 import { readVersion } from "../scripts/release/version.js";
-import { ROOT } from "./support/child.js";
 
 describe.each(WORKSPACES)("the package of the %s", (workspace) => {
   const { version, exports = {}, typesVersions } = readManifest(ROOT, workspace);

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { SCHEMA } from "#server/store/redis/link/keys.js";
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "./support/child.js";
+import { ROOT } from "../fixtures/child.js";
 import { filesUnder } from "./support/files.js";
 
 const README = readFileSync(`${ROOT}server/src/store/README.md`, "utf8");

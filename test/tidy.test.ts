@@ -6,7 +6,7 @@ import { basename, dirname, join, normalize } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "./support/child.js";
+import { ROOT } from "../fixtures/child.js";
 import { filesUnder, findAll, type SourceFile } from "./support/files.js";
 import { topLevelAwaits, undocumentedExports } from "./support/source-tree.js";
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "./support/child.js";
+import { ROOT } from "../fixtures/child.js";
 import { filesUnder } from "./support/files.js";
 
 /** The cells of a row. A clone in CI may have no history, so a commit only has to look like one. */

@@ -1,7 +1,7 @@
 // A discrete-event simulation of the tree from Redis over the replicas to the services.
 // server/docs/capacity.md says what it has and what it leaves out.
 
-import { seededRandom } from "../../test/support/seeded-random.js";
+import { seededRandom } from "../../fixtures/seeded-random.js";
 
 /** The measured times that the tree is made of, in ms. */
 export interface Costs {

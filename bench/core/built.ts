@@ -11,7 +11,7 @@ import { join } from "node:path";
 
 import { buildSync } from "esbuild";
 
-import { type Child, ROOT, type startChild, startProcess } from "../../test/support/child.js";
+import { type Child, ROOT, type startChild, startProcess } from "../../fixtures/child.js";
 import type { Bench } from "./scenario.js";
 
 /*
@@ -20,7 +20,7 @@ import type { Bench } from "./scenario.js";
  */
 
 const WORKSPACES = ["proto", "client", "server"];
-const TOOL_FOLDERS = ["bench", "demo", "test/support", "test/crowd"];
+const TOOL_FOLDERS = ["bench", "fixtures"];
 
 let builtRoot: string | undefined;
 

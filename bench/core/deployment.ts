@@ -3,9 +3,9 @@ import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import { freePort } from "../../test/support/free-port.js";
-import { startRedisServer } from "../../test/support/redis-server.js";
-import type { Replica } from "../../test/support/replica.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { startRedisServer } from "../../fixtures/redis-server.js";
+import type { Replica } from "../../fixtures/replica.js";
 import { startBuilt } from "./built.js";
 import type { Bench } from "./scenario.js";
 

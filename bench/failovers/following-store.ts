@@ -7,7 +7,7 @@ import type { Store } from "#server/store/store.js";
 import { RevocationHub } from "#server/watch/tail/revocation-hub.js";
 import { resolveWatchOptions } from "#server/watch/tail/watch-options.js";
 
-import { eventually } from "../../test/support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
 
 const MAX_STALENESS_MS = 3_000;
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { eventually } from "../../test/support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
 import {
   createTokenDigest,
   creationOf,

@@ -2,8 +2,8 @@ import { randomBase62 } from "#server/base/random.js";
 import { partitionOf } from "#server/session/partition.js";
 import { createKeySpace } from "#server/store/redis/link/keys.js";
 
-import { eventually } from "../../test/support/eventually.js";
-import type { RedisTrio } from "../../test/support/redis-trio.js";
+import { eventually } from "../../fixtures/eventually.js";
+import type { RedisTrio } from "../../fixtures/redis-trio.js";
 import { type Made, validationOf } from "../lib/session-load.js";
 import { FollowingStore } from "./following-store.js";
 import { type Ended, Load } from "./load.js";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 
-import type { Child } from "../../test/support/child.js";
+import type { Child } from "../../fixtures/child.js";
 import { startBuilt } from "../core/built.js";
 import type { Bench } from "../core/scenario.js";
 import { installRivals } from "../rivals/install.js";

@@ -1,4 +1,4 @@
-import type { Child } from "../../test/support/child.js";
+import type { Child } from "../../fixtures/child.js";
 import { startBuilt } from "../core/built.js";
 import type { Bench } from "../core/scenario.js";
 import type { Answer, Calls } from "./processes/answer-calls.js";

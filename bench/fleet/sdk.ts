@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 
 import type { SessionClient, SessionClientOptions, Validation } from "@coatcheck/client";
 
-import { createService } from "../../test/support/services.js";
+import { createService } from "../../fixtures/services.js";
 import { type Seeded, TENANT } from "../core/seed.js";
 import { inLanes } from "./load.js";
 

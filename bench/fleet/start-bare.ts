@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 
-import type { Child } from "../../test/support/child.js";
-import { eventually } from "../../test/support/eventually.js";
-import { SessionApi } from "../../test/support/session-api.js";
+import type { Child } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 import type { Bench } from "../core/scenario.js";
 import { type Seeded, seedSessions } from "../core/seed.js";
 import type { BareServer } from "./processes/bare-server.js";

@@ -3,7 +3,7 @@ import { once } from "node:events";
 
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import type { SessionApi } from "../../test/support/session-api.js";
+import type { SessionApi } from "../../fixtures/session-api.js";
 import { type Seeded, TENANT } from "../core/seed.js";
 import { asItIs, connect, PATHS } from "./bare-service.js";
 

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { startProcess } from "../../test/support/child.js";
+import { startProcess } from "../../fixtures/child.js";
 import type { Bench } from "../core/scenario.js";
 
 interface Requests {

@@ -13,14 +13,14 @@ import {
 } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../test/support/callers.js";
-import { TestCa } from "../../test/support/certificates.js";
-import { type Child, startChild } from "../../test/support/child.js";
-import { freePort } from "../../test/support/free-port.js";
-import { grpcMessage } from "../../test/support/http2-frames.js";
-import { type RedisServer, startRedisServer } from "../../test/support/redis-server.js";
-import type { Finding, Scenario } from "../../test/support/scenario.js";
-import { SessionApi } from "../../test/support/session-api.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { grpcMessage } from "../../fixtures/http2-frames.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
+import type { Finding, Scenario } from "../../fixtures/scenario.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 /*
  * Floods an authority with the heaviest calls that its contract allows, from one caller that

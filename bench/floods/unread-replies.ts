@@ -8,13 +8,13 @@ import {
 } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
+import { TestCa } from "../../fixtures/certificates.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { grpcMessage } from "../../fixtures/http2-frames.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 import { LIMITS } from "../../server/src/configuration/limits.js";
-import { TestCa } from "../../test/support/certificates.js";
-import { type Child, startChild } from "../../test/support/child.js";
-import { freePort } from "../../test/support/free-port.js";
-import { grpcMessage } from "../../test/support/http2-frames.js";
-import type { Finding } from "../../test/support/scenario.js";
-import { SessionApi } from "../../test/support/session-api.js";
 
 /*
  * Floods an authority with what costs its caller nothing: replies of 2 MB that nobody reads,

@@ -7,7 +7,7 @@ import {
   readSecurity,
 } from "#server/cli/operator/connection.js";
 
-import { ROOT } from "../../test/support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 import { createSessions, newSubjects, type Seeded } from "../core/seed.js";
 import { type Part, partsOf } from "./workloads.js";
 

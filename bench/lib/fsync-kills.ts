@@ -11,9 +11,9 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 
-import { startProcess } from "../../test/support/child.js";
-import { eventually } from "../../test/support/eventually.js";
-import { type RedisServer, startRedisServer } from "../../test/support/redis-server.js";
+import { startProcess } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { creationOf, makeSession, revocationOf } from "./session-load.js";
 
 /*

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { connect } from "node:net";
 
-import { eventually } from "../../test/support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
 import type { BenchRedis } from "../core/deployment.js";
 
 /** A command as a client sent it. Each character of a word is one byte. */

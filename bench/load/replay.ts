@@ -1,4 +1,4 @@
-import { startProcess } from "../../test/support/child.js";
+import { startProcess } from "../../fixtures/child.js";
 import type { BenchRedis } from "../core/deployment.js";
 import { measure, type Throughput } from "../core/rounds.js";
 import type { ScriptCall } from "./script-calls.js";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { connect } from "#server/cli/operator/connection.js";
 
-import type { Replica } from "../../test/support/replica.js";
+import type { Replica } from "../../fixtures/replica.js";
 import {
   type AuthorityOptions,
   type BenchRedis,

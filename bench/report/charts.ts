@@ -1,4 +1,4 @@
-import { drawSvg } from "../../test/support/draw-svg.js";
+import { drawSvg } from "../../fixtures/draw-svg.js";
 import type { Figure, Findings, Plot } from "../core/scenario.js";
 import { median } from "../core/statistics.js";
 import { formatNumber } from "./format.js";

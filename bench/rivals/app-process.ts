@@ -1,5 +1,5 @@
-import { type Child, startChild } from "../../test/support/child.js";
-import { eventually } from "../../test/support/eventually.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
 import type { Contestant } from "./contestants.js";
 
 /** The longest time that a user waits for a page, in ms. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { startCutProxy } from "../../demo/cut-proxy.js";
+import { startCutProxy } from "../../fixtures/cut-proxy.js";
 import { AppProcess, type Cookies } from "./app-process.js";
 import type { Contestant } from "./contestants.js";
 

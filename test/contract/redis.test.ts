@@ -1,8 +1,8 @@
 import { beforeAll, inject } from "vitest";
 
+import { createRedisHarness } from "../../fixtures/redis-harness.js";
+import type { CreateHarness } from "../../fixtures/store-harness.js";
 import { withLeastRights } from "../support/least-rights.js";
-import { createRedisHarness } from "../support/redis-harness.js";
-import type { CreateHarness } from "./harness.js";
 import { describeRevocationLog } from "./revocation-log.contract.js";
 import { describeSessionStore } from "./session-store.contract.js";
 

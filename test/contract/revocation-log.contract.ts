@@ -1,7 +1,7 @@
 import { describe } from "vitest";
 
+import type { ContractOptions, CreateHarness } from "../../fixtures/store-harness.js";
 import { describeLog } from "./facts/pull-revocations.js";
-import type { ContractOptions, CreateHarness } from "./harness.js";
 import { factsOf } from "./world.js";
 
 /** Tests the facts of every revocation log. */

@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { describe, expect, inject, it } from "vitest";
 
+import { createRedisHarness } from "../../fixtures/redis-harness.js";
+import type { StoreHarness } from "../../fixtures/store-harness.js";
 import { createMemoryHarness } from "../support/memory-harness.js";
-import { createRedisHarness } from "../support/redis-harness.js";
-import type { StoreHarness } from "./harness.js";
 import { SequenceRun, SessionNames } from "./sequences/sequence-run.js";
 import { sequenceOf, type Step } from "./sequences/step.js";
 import { PARTITION, START_MS } from "./world.js";

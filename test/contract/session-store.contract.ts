@@ -1,5 +1,6 @@
 import { describe } from "vitest";
 
+import type { ContractOptions, CreateHarness } from "../../fixtures/store-harness.js";
 import { describeExpiries } from "./facts/audit-expiries.js";
 import { describeAuditExport } from "./facts/audit-export.js";
 import { describeAuditShares } from "./facts/audit-shares.js";
@@ -33,7 +34,6 @@ import { describeTenants } from "./facts/tenants.js";
 import { describeTouch } from "./facts/touch-sessions.js";
 import { describeUpdate } from "./facts/update-session.js";
 import { describeValidate } from "./facts/validate-session.js";
-import type { ContractOptions, CreateHarness } from "./harness.js";
 import { factsOf } from "./world.js";
 
 /** Tests the facts of every session store. */

@@ -19,7 +19,7 @@ import type { ValidateCommand, ValidateReply } from "#server/store/commands/vali
 import type { Store, StoreOptions } from "#server/store/store.js";
 import { expect, it } from "vitest";
 
-import type { ContractOptions, CreateHarness, StoreHarness } from "./harness.js";
+import type { ContractOptions, CreateHarness, StoreHarness } from "../../fixtures/store-harness.js";
 
 /**
  * The instant at which every fact begins, in the far future: the store's time stands still there.

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Finding } from "../support/scenario.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import { formatSeconds, type ServicesReport, sharedMs } from "../../fixtures/service-fleet.js";
 import { RedisLoad } from "./redis-load.js";
-import { formatSeconds, type ServicesReport, sharedMs } from "./services.js";
 import { BOUND_MS, type Play, type Stage } from "./stage.js";
 
 /*

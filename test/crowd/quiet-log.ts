@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Finding } from "../support/scenario.js";
-import { formatSeconds } from "./services.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import { formatSeconds } from "../../fixtures/service-fleet.js";
 import type { Play, Stage } from "./stage.js";
 import { findLosses } from "./wholeness.js";
 

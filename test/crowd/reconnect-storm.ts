@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Finding } from "../support/scenario.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import { formatSeconds, sharedMs } from "../../fixtures/service-fleet.js";
 import { RedisLoad } from "./redis-load.js";
-import { formatSeconds, sharedMs } from "./services.js";
 import type { Play, Stage } from "./stage.js";
 import { findLosses, total } from "./wholeness.js";
 

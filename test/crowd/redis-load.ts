@@ -1,8 +1,8 @@
 import { Redis } from "ioredis";
 
-import type { RedisServer } from "../support/redis-server.js";
-import type { Finding } from "../support/scenario.js";
-import { sharedMs } from "./services.js";
+import type { RedisServer } from "../../fixtures/redis-server.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import { sharedMs } from "../../fixtures/service-fleet.js";
 
 const WINDOW_MS = 1_000;
 /** The most that the load on Redis may grow by after a fault, as a factor: B-12. */

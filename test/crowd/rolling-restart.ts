@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Replica } from "../support/replica.js";
-import type { Finding } from "../support/scenario.js";
-import { formatSeconds, sharedMs } from "./services.js";
+import type { Replica } from "../../fixtures/replica.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import { formatSeconds, sharedMs } from "../../fixtures/service-fleet.js";
 import type { Play, Stage } from "./stage.js";
 import { findLosses, total } from "./wholeness.js";
 

@@ -12,12 +12,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { chooseScenarios, type Finding, formatFindings } from "../support/scenario.js";
+import { chooseScenarios, type Finding, formatFindings } from "../../fixtures/scenario.js";
+import { formatSeconds } from "../../fixtures/service-fleet.js";
 import { AUTHORITY_AWAY } from "./authority-away.js";
 import { QUIET_LOG } from "./quiet-log.js";
 import { RECONNECT_STORM } from "./reconnect-storm.js";
 import { ROLLING_RESTART } from "./rolling-restart.js";
-import { formatSeconds } from "./services.js";
 import { type Play, Stage } from "./stage.js";
 import { STALLED_WATCHERS } from "./stalled-watchers.js";
 

@@ -6,8 +6,12 @@
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import type { SessionClient, Token } from "@coatcheck/client";
 
-import { createService } from "../support/services.js";
-import { type ServicesOrders, type ServicesReport, sharedMs } from "./services.js";
+import {
+  type ServicesOrders,
+  type ServicesReport,
+  sharedMs,
+} from "../../fixtures/service-fleet.js";
+import { createService } from "../../fixtures/services.js";
 
 const TICK_MS = 20;
 const REPORT_MS = 1_000;

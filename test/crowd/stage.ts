@@ -1,16 +1,16 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { type Child, startChild } from "../support/child.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import {
   freshNamespace,
   type Replica,
   type ReplicaOptions,
   startReplica,
-} from "../support/replica.js";
-import type { Finding } from "../support/scenario.js";
-import { Services, type ServicesOrders } from "./services.js";
+} from "../../fixtures/replica.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import { Services, type ServicesOrders } from "../../fixtures/service-fleet.js";
 
 /** The staleness bound L of the replicas, in ms. Long enough that a busy machine keeps its leases. */
 export const BOUND_MS = 10_000;

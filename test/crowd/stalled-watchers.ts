@@ -2,14 +2,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import type { Child } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { scrape, valueOf } from "../support/prometheus.js";
-import type { Replica } from "../support/replica.js";
-import type { Finding } from "../support/scenario.js";
-import { SessionApi } from "../support/session-api.js";
-import { formatSeconds, lastLine, type Services, sharedMs } from "./services.js";
+import type { Child } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { scrape, valueOf } from "../../fixtures/prometheus.js";
+import type { Replica } from "../../fixtures/replica.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import { formatSeconds, lastLine, type Services, sharedMs } from "../../fixtures/service-fleet.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 import { BOUND_MS, type Play, type Stage } from "./stage.js";
 import type { StuckOrders, StuckReport } from "./stuck-process.js";
 import { findLosses } from "./wholeness.js";

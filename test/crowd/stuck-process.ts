@@ -5,8 +5,8 @@
 
 import { constants } from "node:http2";
 
+import { sharedMs } from "../../fixtures/service-fleet.js";
 import { StuckWatch } from "../support/stuck-watch.js";
-import { sharedMs } from "./services.js";
 
 const REPORT_MS = 250;
 /** The watchers that connect in one turn: all at once would be another storm. */

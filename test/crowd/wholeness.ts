@@ -1,5 +1,5 @@
-import type { Finding } from "../support/scenario.js";
-import type { Services, ServicesReport } from "./services.js";
+import type { Finding } from "../../fixtures/scenario.js";
+import type { Services, ServicesReport } from "../../fixtures/service-fleet.js";
 
 /** The time for which the last revocations may be on their way, in ms. A Sync brings what a stream lost. */
 const HEARING_MS = 60_000;

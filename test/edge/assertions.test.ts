@@ -11,8 +11,8 @@ import { createAssertionVerifier, type VerifierOptions } from "@coatcheck/client
 import { decodeJwt, decodeProtectedHeader, SignJWT, UnsecuredJWT } from "jose";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { listeningPort } from "../support/free-port.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { listeningPort } from "../../fixtures/free-port.js";
 import { runOperator } from "../support/operator.js";
 import { BOUND_MS, ISSUER, startWorld, verdict, type World } from "./world.js";
 

@@ -3,8 +3,8 @@ import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startChild } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
+import { startChild } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
 import { runOperator } from "../support/operator.js";
 import { ISSUER, startWorld, verdict } from "./world.js";
 

@@ -4,7 +4,7 @@ import { Client, credentials, status } from "@grpc/grpc-js";
 import { loadSync, type MethodDefinition } from "@grpc/proto-loader";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 import { startWorld } from "./world.js";
 
 interface Checked {

@@ -1,7 +1,7 @@
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
 import { BOUND_MS, scrape, startWorld, verdict } from "./world.js";
 
 function identityIn({ headers }: Response): Record<string, string> {

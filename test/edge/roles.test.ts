@@ -2,7 +2,7 @@ import { silentLog } from "#server/base/log.js";
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it, onTestFinished } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../support/callers.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { BOUND_MS, startWorld, verdict } from "./world.js";
 
 it("logs the role that an edge lacks for a logout", async () => {

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 
 import { expect, it } from "vitest";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 
 it.each([
   ["nginx.conf", "proxy_request_buffering off;"],

@@ -9,8 +9,8 @@ import { type CreateOptions, createSessionClient, type SessionClient } from "@co
 import { startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
 import { onTestFinished } from "vitest";
 
-import { type CutProxy, startCutProxy } from "../../demo/cut-proxy.js";
-import { eventually } from "../support/eventually.js";
+import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
 import { ShiftedClock } from "../support/shifted-clock.js";
 
 /** The bound L, long enough for a busy machine. Time is shifted, and nobody waits for it. */

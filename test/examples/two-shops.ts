@@ -8,7 +8,7 @@ import { startTestAuthority } from "@coatcheck/server/testing";
 import type { TOTP } from "otpauth";
 import { onTestFinished } from "vitest";
 
-import { type CutProxy, startCutProxy } from "../../demo/cut-proxy.js";
+import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
 import { createShop } from "./shop/app.js";
 import { Users } from "./shop/users.js";
 

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { RevocationReason } from "@coatcheck/proto";
 import { expect, inject, it, onTestFinished } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { freshNamespace, type Replica, startReplica } from "../support/replica.js";
-import { SessionApi } from "../support/session-api.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freshNamespace, type Replica, startReplica } from "../../fixtures/replica.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 it("loses no ended session where the replica that writes the archive is killed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));

@@ -2,11 +2,11 @@ import { createAuthority, type Authority } from "#server/authority/create-author
 import type { SessionClient, Token, Validation } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { startCutProxy, type CutProxy } from "../../demo/cut-proxy.js";
-import { startChild } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { createService, msUntilDropped, say, warm } from "../support/services.js";
+import { startChild } from "../../fixtures/child.js";
+import { startCutProxy, type CutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { createService, msUntilDropped, say, warm } from "../../fixtures/services.js";
 
 /*
  * The client's rows of FAULTS.md between healthy processes: replies that an event overtakes,

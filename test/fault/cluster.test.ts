@@ -5,10 +5,10 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freshNamespace } from "../../fixtures/replica.js";
+import { createService, msUntilDropped, say, warm } from "../../fixtures/services.js";
 import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.js";
-import { freshNamespace } from "../support/replica.js";
-import { createService, msUntilDropped, say, warm } from "../support/services.js";
 
 /*
  * F-17, F-20: services of two authorities that share a cluster of Redis, while one of its primaries

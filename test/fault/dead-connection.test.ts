@@ -2,9 +2,9 @@ import { createAuthority, type Authority } from "#server/authority/create-author
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { startCutProxy, type CutProxy } from "../../demo/cut-proxy.js";
-import { eventually } from "../support/eventually.js";
-import { createService, say, warm } from "../support/services.js";
+import { startCutProxy, type CutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService, say, warm } from "../../fixtures/services.js";
 
 /*
  * F-05, J-10 and J-11: a connection whose

@@ -4,10 +4,10 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type CreatedSession, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freshNamespace } from "../../fixtures/replica.js";
+import { createService, say } from "../../fixtures/services.js";
 import { GarblingProxy } from "../support/garbling-proxy.js";
-import { freshNamespace } from "../support/replica.js";
-import { createService, say } from "../support/services.js";
 
 /*
  * J-33: an authority whose replies are garbled. A service has to believe what can be read of them, but

@@ -9,10 +9,10 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { startCutProxy, type CutProxy } from "../../demo/cut-proxy.js";
-import { eventually } from "../support/eventually.js";
-import { freshNamespace, startReplica, type Replica } from "../support/replica.js";
-import { failure, SessionApi } from "../support/session-api.js";
+import { startCutProxy, type CutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freshNamespace, startReplica, type Replica } from "../../fixtures/replica.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
 
 /*
  * J-13, R5, INC-06: a connection dies in the middle of a mutation, and the

@@ -3,8 +3,8 @@ import { promises as dns, type LookupAddress } from "node:dns";
 import { createAuthority, type Authority } from "#server/authority/create-authority.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { createService, say } from "../support/services.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService, say } from "../../fixtures/services.js";
 
 /*
  * J-35: a name whose only address died, and that leads to a live one by now. Test files have

@@ -7,9 +7,9 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import type { Child } from "../support/child.js";
-import { freshNamespace, startReplica } from "../support/replica.js";
-import { SessionApi } from "../support/session-api.js";
+import type { Child } from "../../fixtures/child.js";
+import { freshNamespace, startReplica } from "../../fixtures/replica.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 /*
  * Races over the wire, through two replicas at once, so that nothing but the

@@ -3,12 +3,12 @@ import { ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { startRedisServer, type RedisServer } from "../../fixtures/redis-server.js";
+import { freshNamespace, startReplica, type Replica } from "../../fixtures/replica.js";
+import { createService, say } from "../../fixtures/services.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { HealthClient } from "../support/health.js";
-import { startRedisServer, type RedisServer } from "../support/redis-server.js";
-import { freshNamespace, startReplica, type Replica } from "../support/replica.js";
-import { createService, say } from "../support/services.js";
-import { failure, SessionApi } from "../support/session-api.js";
 
 /*
  * J-05, J-11, S-47: Redis goes away, by kill -9 and by freezing, and

@@ -1,16 +1,16 @@
 import { Redis } from "ioredis";
 import { afterEach, expect, it } from "vitest";
 
-import { startCutProxy } from "../../demo/cut-proxy.js";
-import { eventually } from "../support/eventually.js";
+import { startCutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
 import {
   failSaving,
   type RedisServer,
   startRedisServer,
   untilFollowing,
-} from "../support/redis-server.js";
-import { freshNamespace, startReplica } from "../support/replica.js";
-import { createService, warm } from "../support/services.js";
+} from "../../fixtures/redis-server.js";
+import { freshNamespace, startReplica } from "../../fixtures/replica.js";
+import { createService, warm } from "../../fixtures/services.js";
 
 /*
  * F-19: the network splits. On one side are the old primary, whose disk is full, an authority and a

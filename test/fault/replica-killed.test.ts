@@ -1,10 +1,10 @@
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { freshNamespace, startReplica, type Replica } from "../support/replica.js";
-import { createService } from "../support/services.js";
-import { SessionApi } from "../support/session-api.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freshNamespace, startReplica, type Replica } from "../../fixtures/replica.js";
+import { createService } from "../../fixtures/services.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 /*
  * F-01 (kill -9 of a server with watchers) and B-14: two replicas behind one

@@ -2,11 +2,11 @@ import { createAuthority, type Authority } from "#server/authority/create-author
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { startService, type Service } from "../../demo/cast.js";
-import { startCutProxy, type CutProxy } from "../../demo/cut-proxy.js";
-import type { Seen } from "../../demo/messages.js";
-import { eventually } from "../support/eventually.js";
-import { createService, msUntilDropped, say, warm } from "../support/services.js";
+import type { Seen } from "../../fixtures/actors/messages.js";
+import { startService, type Service } from "../../fixtures/actors/start.js";
+import { startCutProxy, type CutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService, msUntilDropped, say, warm } from "../../fixtures/services.js";
 
 /*
  * F-03, F-04, F-05, F-07, J-10: an SDK between healthy processes and

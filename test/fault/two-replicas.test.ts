@@ -4,10 +4,10 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Rotation, SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { startCutProxy, type CutProxy } from "../../demo/cut-proxy.js";
-import { eventually } from "../support/eventually.js";
-import { freshNamespace } from "../support/replica.js";
-import { createService, msUntilDropped, say, warm } from "../support/services.js";
+import { startCutProxy, type CutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freshNamespace } from "../../fixtures/replica.js";
+import { createService, msUntilDropped, say, warm } from "../../fixtures/services.js";
 
 /*
  * Two replicas that share nothing but Redis. What one does, the other's watchers

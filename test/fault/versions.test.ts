@@ -3,10 +3,10 @@ import * as sdkOfToday from "@coatcheck/client";
 import type { SessionClient } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, describe, expect, inject, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { freshNamespace, startReplica, type Replica } from "../../fixtures/replica.js";
+import { msUntilDropped, say, warm } from "../../fixtures/services.js";
 import { earlierBuild, type EarlierSdk } from "../support/earlier-build.js";
-import { eventually } from "../support/eventually.js";
-import { freshNamespace, startReplica, type Replica } from "../support/replica.js";
-import { msUntilDropped, say, warm } from "../support/services.js";
 
 /*
  * F-28 and J-32: the build from before owners, token families and reports of refusals, beside

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from "vitest";
 
-import { startChild, startProcess, type Child } from "../support/child.js";
-import { freePort } from "../support/free-port.js";
+import { startChild, startProcess, type Child } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
 
 /*
  * The call that `npm start` prints, as a newcomer runs it: copied whole into a

@@ -3,8 +3,8 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 
-import { ROOT, startChild, type Child } from "../support/child.js";
-import { freePort } from "../support/free-port.js";
+import { ROOT, startChild, type Child } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
 import { pythonWithGrpc } from "./python.js";
 
 /*

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 
 const run = promisify(execFile);
 const VENV = join(ROOT, "node_modules/.cache/coatcheck-python");

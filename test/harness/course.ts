@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { machineNowMs } from "#server/base/machine-clock.js";
 
+import { seededRandom, shuffled } from "../../fixtures/seeded-random.js";
 import { print } from "../support/print.js";
-import { seededRandom, shuffled } from "../support/seeded-random.js";
 import type { Violation } from "./checks/violation.js";
 import type { Episode } from "./episode.js";
 import type { Fault } from "./faults/fault.js";

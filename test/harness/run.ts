@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
+import { seededRandom } from "../../fixtures/seeded-random.js";
 import { print } from "../support/print.js";
-import { seededRandom } from "../support/seeded-random.js";
 import { CHECKS } from "./checks/checks.js";
 import { gatherEvidence } from "./checks/evidence.js";
 import type { Finding, Violation } from "./checks/violation.js";

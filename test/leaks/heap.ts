@@ -4,8 +4,8 @@ import { join } from "node:path";
 
 import { createAuthority } from "#server/authority/create-authority.js";
 
-import { startChild } from "../support/child.js";
-import { SessionApi } from "../support/session-api.js";
+import { startChild } from "../../fixtures/child.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 import { Canaries } from "./canaries.js";
 
 /** The findings in a heap snapshot of a service. */

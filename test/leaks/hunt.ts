@@ -7,13 +7,13 @@ import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/s
 import { ListAuditEventsRequest } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 
-import { type Child, startChild } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { scrape } from "../../fixtures/prometheus.js";
+import { startRedisServer, type RedisServer } from "../../fixtures/redis-server.js";
+import { invoke, SessionApi } from "../../fixtures/session-api.js";
 import { type OtlpReceiver, startOtlpReceiver } from "../support/otlp-receiver.js";
-import { scrape } from "../support/prometheus.js";
-import { startRedisServer, type RedisServer } from "../support/redis-server.js";
-import { invoke, SessionApi } from "../support/session-api.js";
 import { Canaries } from "./canaries.js";
 import { liveOnce, printed, type Traces } from "./lives.js";
 

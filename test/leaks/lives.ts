@@ -4,7 +4,7 @@ import { tokenDigest } from "#server/session/token.js";
 import { GetSessionRequest, RevocationReason, RotationTrigger, TouchMode } from "@coatcheck/proto";
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
 
-import { type SessionApi } from "../support/session-api.js";
+import { type SessionApi } from "../../fixtures/session-api.js";
 import type { Canaries } from "./canaries.js";
 
 /** The traces that lives of sessions leave behind for the search. */

@@ -1,7 +1,7 @@
 import { RevocationWaits } from "#server/rpc/calls/revocation-waits.js";
 import { Propagation } from "@coatcheck/proto";
 
-import { ManualClock } from "../support/manual-clock.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
 
 /** The most steps after which a revocation has gone EVERYWHERE. */
 const STEPS_MAX = 100;

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 
 const MUTANTS_FOLDER = join(ROOT, "test/mutants");
 

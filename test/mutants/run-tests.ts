@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 
 /** Enough random schedules to meet each mutant that needs them many times over. */
 const SCHEDULES = "2000";

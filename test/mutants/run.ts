@@ -3,8 +3,8 @@ import { rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { parseArgs, styleText } from "node:util";
 
+import { ROOT } from "../../fixtures/child.js";
 import { acquireRedis } from "../support/acquire-redis.js";
-import { ROOT } from "../support/child.js";
 import { print } from "../support/print.js";
 import { loadMutants, type Mutant } from "./mutant.js";
 import { runHarness } from "./run-harness.js";

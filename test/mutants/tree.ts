@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 import type { Mutant } from "./mutant.js";
 
 const WORKSPACES = ["proto", "client", "server"];

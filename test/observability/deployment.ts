@@ -5,13 +5,13 @@ import { PrometheusExporter } from "@opentelemetry/exporter-prometheus";
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { Redis } from "ioredis";
 
-import { ConfigurationOnDisk } from "../support/callers.js";
-import { TestCa } from "../support/certificates.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
-import { freshNamespace, startReplica } from "../support/replica.js";
-import { createService } from "../support/services.js";
+import { ConfigurationOnDisk } from "../../fixtures/callers.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
+import { freshNamespace, startReplica } from "../../fixtures/replica.js";
+import { createService } from "../../fixtures/services.js";
 
 /** A Redis, an authority with a certificate that ends soon, and services with users. */
 export interface Deployment extends AsyncDisposable {

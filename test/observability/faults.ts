@@ -1,4 +1,4 @@
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
 import type { Deployment } from "./deployment.js";
 
 /** A fault. It lasts until the conditions of its alerts were met. */

@@ -1,5 +1,5 @@
+import { drawSvg } from "../../fixtures/draw-svg.js";
 import type { Panel } from "../../scripts/dashboard-panels.js";
-import { drawSvg } from "../support/draw-svg.js";
 
 /** A value of a line; null where Prometheus had none, which leaves a gap. */
 export interface Point {

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { startProcess } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
+import { startProcess } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
 
 /** One line of an answer: its labels, and its values by seconds since 1970. */
 export interface Line {

@@ -10,10 +10,10 @@ import { parseArgs } from "node:util";
 
 import { parse } from "yaml";
 
+import { ROOT } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
 import { type Panel, ROWS } from "../../scripts/dashboard-panels.js";
 import { DASHBOARD_PATH, renderDashboard } from "../../scripts/dashboard.js";
-import { ROOT } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
 import { print } from "../support/print.js";
 import { type Deployment, startDeployment } from "./deployment.js";
 import { listFaults } from "./faults.js";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 
 /** The shell lines that a README has under the comment `<!-- test: name -->`. */
 export function documentedLines(name: string): string {

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
+import { ROOT } from "../../fixtures/child.js";
 import { readManifest, WORKSPACES } from "../../scripts/release/manifests.js";
-import { ROOT } from "../support/child.js";
 import type { Cell } from "./cell.js";
 import { documentedLines } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";

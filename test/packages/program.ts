@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 
+import { ROOT } from "../../fixtures/child.js";
 import { readManifest, type Workspace, WORKSPACES } from "../../scripts/release/manifests.js";
-import { ROOT } from "../support/child.js";
 import { shell } from "./sandbox.js";
 
 const LAST_WORDS = "created, cached, revoked";

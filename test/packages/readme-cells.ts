@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 
 import { Redis } from "ioredis";
 
-import { startProcess } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { startRedisServer } from "../support/redis-server.js";
+import { startProcess } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { startRedisServer } from "../../fixtures/redis-server.js";
 import type { Cell } from "./cell.js";
 import { documentedLines, documentedProgram } from "./documents.js";
 import { type Sandbox, shell } from "./sandbox.js";

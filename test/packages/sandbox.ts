@@ -1,9 +1,9 @@
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
+import { ROOT, startProcess } from "../../fixtures/child.js";
 import { run } from "../../scripts/release/command.js";
 import { readManifest } from "../../scripts/release/manifests.js";
-import { ROOT, startProcess } from "../support/child.js";
 import { RuntimeMissing } from "./cell.js";
 import { documentedLines } from "./documents.js";
 

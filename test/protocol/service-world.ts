@@ -5,7 +5,7 @@ import { createSessionClient, type SessionClient } from "#client/session-client.
 import type { ValidateOptions } from "#client/validating/validate-options.js";
 import type { Validation } from "#client/validating/validation.js";
 
-import { ManualClock } from "../support/manual-clock.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
 import { everywhere, failed, FakeTransport } from "../unit/client/support/fake-transport.js";
 import { madeUpToken } from "../unit/client/support/made-up-token.js";
 import {

@@ -7,11 +7,17 @@ import { identityHeaders } from "#server/edge/identity.js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 
-import { startCutProxy } from "../../demo/cut-proxy.js";
-import { eventually } from "../support/eventually.js";
-import { listeningPort } from "../support/free-port.js";
+import { startCutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { listeningPort } from "../../fixtures/free-port.js";
+import { traefik } from "../../fixtures/proxies/programs.js";
+import {
+  type Ports,
+  PROXIES,
+  type ProxyName,
+  startProxy,
+} from "../../fixtures/proxies/start-proxy.js";
 import { print } from "../support/print.js";
-import { traefik } from "./programs.js";
 import {
   type Answer,
   BOUND_MS,
@@ -22,7 +28,6 @@ import {
   startEdgeProcess,
   startSite,
 } from "./site.js";
-import { type Ports, PROXIES, type ProxyName, startProxy } from "./start-proxy.js";
 
 const ALL: readonly ProxyName[] = traefik() === undefined ? PROXIES : [...PROXIES, "Traefik"];
 const IDENTITY = Object.keys(identityHeaders());

@@ -2,9 +2,9 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
+import { ROOT, startProcess } from "../../fixtures/child.js";
+import { python } from "../../fixtures/proxies/programs.js";
 import { startWorld } from "../edge/world.js";
-import { ROOT, startProcess } from "../support/child.js";
-import { python } from "./programs.js";
 import { PYTHON_ENV } from "./site.js";
 
 const ANY = { host: "127.0.0.1", port: 0 };

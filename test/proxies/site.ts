@@ -18,10 +18,10 @@ import { ImportSessionsRequest } from "@coatcheck/proto";
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { parseDocument } from "yaml";
 
-import { type CutProxy, startCutProxy } from "../../demo/cut-proxy.js";
-import { type Child, ROOT, startChild, startProcess } from "../support/child.js";
-import { python } from "./programs.js";
-import type { Ports, Scope } from "./start-proxy.js";
+import { type Child, ROOT, startChild, startProcess } from "../../fixtures/child.js";
+import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
+import { python } from "../../fixtures/proxies/programs.js";
+import type { Ports, Scope } from "../../fixtures/proxies/start-proxy.js";
 
 /** The bound L, which passes in real time here. */
 export const BOUND_MS = 4_000;

@@ -5,9 +5,9 @@ import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import { DAY_MS } from "#server/store/statistics.js";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { PARTITION, World } from "../contract/world.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
 
 const STEP = {
   partition: PARTITION,

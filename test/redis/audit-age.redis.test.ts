@@ -9,9 +9,9 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { expect, inject, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 import { runOperator } from "../support/operator.js";
-import { SessionApi } from "../support/session-api.js";
 
 const HOUR_MS = 3_600_000;
 

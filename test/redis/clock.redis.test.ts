@@ -4,10 +4,10 @@ import { mkdirSync } from "node:fs";
 
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { startRedisServer } from "../../fixtures/redis-server.js";
 import { freshDigest, PARTITION, START_MS, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { startRedisServer } from "../support/redis-server.js";
 
 const IDLE = { idleTimeoutMs: 60_000 };
 const HOUR_MS = 3_600_000;

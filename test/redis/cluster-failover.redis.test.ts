@@ -5,10 +5,10 @@ import type { Revision } from "#server/session/revision.js";
 import type { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
 import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
 import { SessionLoad } from "../support/session-load.js";
 import { SlotMove } from "../support/slot-move.js";
 

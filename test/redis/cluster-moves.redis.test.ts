@@ -8,9 +8,9 @@ import type { Store } from "#server/store/store.js";
 import { Cluster } from "ioredis";
 import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it, vi } from "vitest";
 
-import type { StoreHarness } from "../contract/harness.js";
+import { eventually } from "../../fixtures/eventually.js";
+import type { StoreHarness } from "../../fixtures/store-harness.js";
 import { PARTITION, request, SUBJECT, TENANT, type Ticket, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
 import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.js";
 import { SlotMove } from "../support/slot-move.js";
 

@@ -8,10 +8,10 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import type { StoreHarness } from "../contract/harness.js";
+import { eventually } from "../../fixtures/eventually.js";
+import type { StoreHarness } from "../../fixtures/store-harness.js";
 import { cause, freshDigest, request, subjectOf, TENANT, World } from "../contract/world.js";
 import { CollectedLog } from "../support/collected-log.js";
-import { eventually } from "../support/eventually.js";
 import { CLUSTER_RIGHTS, RIGHTS } from "../support/least-rights.js";
 import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.js";
 

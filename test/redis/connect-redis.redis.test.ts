@@ -7,8 +7,8 @@ import expressSession from "express-session";
 import { createClient } from "redis";
 import { expect, it, onTestFinished } from "vitest";
 
+import { startRedisServer } from "../../fixtures/redis-server.js";
 import { runOperator } from "../support/operator.js";
-import { startRedisServer } from "../support/redis-server.js";
 import { serve } from "../web/frameworks/framework.js";
 import { onNode } from "../web/frameworks/http.js";
 import { Browser, FRAMEWORKS, openSite, startApplication } from "../web/site.js";

@@ -7,10 +7,10 @@ import { toStoreError } from "#server/store/redis/link/redis-error.js";
 import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.js";
 import { describe, expect, inject, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { createRedisHarness } from "../../fixtures/redis-harness.js";
 import { PARTITION, START_MS, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { ManualClock } from "../support/manual-clock.js";
-import { createRedisHarness } from "../support/redis-harness.js";
 
 describe("a Redis URL", () => {
   it.each([

@@ -13,9 +13,9 @@ import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 
 describe("a password in a file", () => {
   let folder = "";

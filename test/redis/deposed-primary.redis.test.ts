@@ -10,20 +10,20 @@ import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { startCutProxy } from "../../demo/cut-proxy.js";
-import { World } from "../contract/world.js";
-import { WallClock } from "../harness/site/wall-clock.js";
-import { eventually } from "../support/eventually.js";
-import { ExchangeProxy } from "../support/exchange-proxy.js";
-import { LineProxy } from "../support/line-proxy.js";
-import { startRedisDoor } from "../support/redis-door.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
+import { startCutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { startRedisEndpoint } from "../../fixtures/redis-endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
 import {
   failSaving,
   type RedisServer,
   startRedisServer,
   untilFollowing,
-} from "../support/redis-server.js";
+} from "../../fixtures/redis-server.js";
+import { World } from "../contract/world.js";
+import { WallClock } from "../harness/site/wall-clock.js";
+import { ExchangeProxy } from "../support/exchange-proxy.js";
+import { LineProxy } from "../support/line-proxy.js";
 import { SessionLoad } from "../support/session-load.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
@@ -158,10 +158,10 @@ describe("a primary that was cut off from its successor", () => {
       await link.close();
     });
     const { server: successor, admin } = await startFollower(link.port);
-    const door = await startRedisDoor();
-    cleanups.push(door.close);
-    door.turnTo(primary);
-    const first = await startStore(door.url);
+    const endpoint = await startRedisEndpoint();
+    cleanups.push(endpoint.close);
+    endpoint.turnTo(primary);
+    const first = await startStore(endpoint.url);
     const [session, other] = [await first.world.create(), await first.world.create()];
     await settle(first.harness);
     expect(first.harness.store.replacedForMs()).toBeLessThan(Infinity);
@@ -183,7 +183,7 @@ describe("a primary that was cut off from its successor", () => {
       expect(await second.world.outcome(session)).toBe("revoked");
     }
 
-    door.turnTo(successor);
+    endpoint.turnTo(successor);
     expect(await eventually(async () => await first.world.outcome(other))).toBe("revoked");
     expect(await first.world.outcome(session)).toBe("revoked");
     expect(await eventually(async () => await second.world.outcome(other))).toBe("revoked");

@@ -7,11 +7,11 @@ import { createKeySpace } from "#server/store/redis/link/keys.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, inject, it } from "vitest";
 
+import { freePort } from "../../fixtures/free-port.js";
+import { createRedisHarness } from "../../fixtures/redis-harness.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { PARTITION, World } from "../contract/world.js";
-import { freePort } from "../support/free-port.js";
 import { runOperator } from "../support/operator.js";
-import { createRedisHarness } from "../support/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
 
 const url = inject("redisUrl");
 

@@ -7,13 +7,13 @@ import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import fc from "fast-check";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { startChild } from "../support/child.js";
+import { startChild } from "../../fixtures/child.js";
+import { type Keys, startKeyedAuthority } from "../../fixtures/keyed-authority.js";
+import { createRedisHarness, keysOf } from "../../fixtures/redis-harness.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { boundStore } from "../../fixtures/wrapped-store.js";
 import { earlierBuild } from "../support/earlier-build.js";
-import { type Keys, startKeyedAuthority } from "../support/keyed-authority.js";
 import { runOperator } from "../support/operator.js";
-import { createRedisHarness, keysOf } from "../support/redis-harness.js";
-import { failure, SessionApi } from "../support/session-api.js";
-import { boundStore } from "../support/wrapped-store.js";
 
 const url = inject("redisUrl");
 const CANARY = "canary/";

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 
 /*
  * Compares the fast path of validate_session with the other one. Options, even empty ones, stop

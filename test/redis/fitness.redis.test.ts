@@ -8,12 +8,12 @@ import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { type Child, startChild } from "../support/child.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { CollectedLog } from "../support/collected-log.js";
-import { eventually } from "../support/eventually.js";
-import { ManualClock } from "../support/manual-clock.js";
 import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
 
 const FIT = { appendonly: "yes", maxmemory: "64mb" };
 const UNFIT = { "maxmemory-policy": "allkeys-lru", appendonly: "no", save: "" };

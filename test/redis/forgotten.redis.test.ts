@@ -8,9 +8,9 @@ import { Propagation } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { freshNamespace } from "../support/replica.js";
-import { createService, say, warm } from "../support/services.js";
-import { failure, SessionApi } from "../support/session-api.js";
+import { freshNamespace } from "../../fixtures/replica.js";
+import { createService, say, warm } from "../../fixtures/services.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
 
 /*
  * Redis forgets a session without an event where its clock goes ahead, or somebody deletes the key.

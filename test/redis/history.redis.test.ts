@@ -4,12 +4,12 @@ import type { Revision } from "#server/session/revision.js";
 import type { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { startRedisEndpoint } from "../../fixtures/redis-endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { startRedisServer, type RedisServer } from "../../fixtures/redis-server.js";
 import { mustBe, PARTITION, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { startRedisDoor } from "../support/redis-door.js";
 import { dump, restore } from "../support/redis-dump.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { startRedisServer, type RedisServer } from "../support/redis-server.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 
@@ -136,10 +136,10 @@ describe("a primary that was replaced and does not know it, J-07", () => {
         replicaof: `127.0.0.1 ${old.port}`,
         "enable-debug-command": "yes",
       });
-      const door = await startRedisDoor();
-      cleanups.push(door.close);
-      door.turnTo(old);
-      const { harness, world } = await startWorld(door.url);
+      const endpoint = await startRedisEndpoint();
+      cleanups.push(endpoint.close);
+      endpoint.turnTo(old);
+      const { harness, world } = await startWorld(endpoint.url);
       const session = await world.create();
       await world.revoke(await world.create());
       // Long ago: the test's clock runs ahead of Redis.
@@ -153,15 +153,15 @@ describe("a primary that was replaced and does not know it, J-07", () => {
       await newer.replicaof("NO", "ONE");
       // As one that was restarted since: nothing but its log says whom it replaced.
       await newer.call("DEBUG", "CHANGE-REPL-ID");
-      const otherDoor = await startRedisDoor();
+      const otherDoor = await startRedisEndpoint();
       cleanups.push(otherDoor.close);
       otherDoor.turnTo(promoted);
       const other = isUsed ? await startWorld(otherDoor.url, harness.namespace) : undefined;
-      door.turnTo(promoted);
+      endpoint.turnTo(promoted);
       const followed = await eventually(async () => await world.head().catch(() => undefined));
       await world.revoke(session);
 
-      door.turnTo(old);
+      endpoint.turnTo(old);
       const older = (await startWorldless(old)).redis;
       const before = await older.hgetall(harness.keys.head(PARTITION));
       const refusals = await eventually(async () => {
@@ -176,12 +176,12 @@ describe("a primary that was replaced and does not know it, J-07", () => {
       for (const refusal of refusals) expect(refusal).toMatchObject({ applied: "no" });
       expect(await older.hgetall(harness.keys.head(PARTITION))).toEqual(before);
 
-      door.turnTo(promoted);
+      endpoint.turnTo(promoted);
       const again = await eventually(async () => await world.head().catch(() => undefined));
       expect(again.generation).toBe(followed.generation);
       expect(await world.outcome(session)).toBe("revoked");
 
-      door.turnTo(old);
+      endpoint.turnTo(old);
       otherDoor.turnTo(old);
       for (const each of other === undefined ? [world] : [world, other.world]) {
         await each.elapse(3_600_000);

@@ -4,8 +4,8 @@ import { subjectPartition } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 
+import { createRedisHarness, keysOf, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { cause, request, World } from "../contract/world.js";
-import { createRedisHarness, keysOf, type RedisHarness } from "../support/redis-harness.js";
 
 const AUDIT_METHOD = "coatcheck.v1.SessionService/CreateSession";
 

@@ -6,8 +6,8 @@ import { RotationTrigger } from "@coatcheck/proto";
 import { Cluster } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { type ImportWorld, killAndResume, startImportWorld } from "../support/killed-import.js";
-import { exchange, importOne } from "../support/migration.js";
+import { type ImportWorld, killAndResume, startImportWorld } from "../../fixtures/killed-import.js";
+import { exchange, importOne } from "../../fixtures/migration.js";
 import { startRedisCluster } from "../support/redis-cluster.js";
 import { dump } from "../support/redis-dump.js";
 

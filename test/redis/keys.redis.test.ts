@@ -3,8 +3,8 @@
 import { createKeySpace, HASH_TAGS } from "#server/store/redis/link/keys.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { createRedisHarness, keysOf, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { PARTITION, request, START_MS, World } from "../contract/world.js";
-import { createRedisHarness, keysOf, type RedisHarness } from "../support/redis-harness.js";
 
 const SLOTS = 16_384;
 

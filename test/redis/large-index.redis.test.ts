@@ -7,9 +7,9 @@ import { loadScript } from "#server/store/redis/link/scripts.js";
 import type { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { startRedisServer, type RedisServer } from "../../fixtures/redis-server.js";
 import { PARTITION, SUBJECT, TENANT, World } from "../contract/world.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { startRedisServer, type RedisServer } from "../support/redis-server.js";
 
 const UNLIMITED = { maxSessionsPerSubject: 0 };
 const LIMITED = { maxSessionsPerSubject: 3 };

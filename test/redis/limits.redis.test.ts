@@ -4,15 +4,15 @@ import { StoreFullError } from "#server/store/store-error.js";
 import { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { PARTITION, request, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { createRedisHarness, keysOf, type RedisHarness } from "../support/redis-harness.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createRedisHarness, keysOf, type RedisHarness } from "../../fixtures/redis-harness.js";
 import {
   failSaving,
   startRedisServer,
   type RedisServer,
   untilFollowing,
-} from "../support/redis-server.js";
+} from "../../fixtures/redis-server.js";
+import { PARTITION, request, World } from "../contract/world.js";
 
 let server: RedisServer;
 let harness: RedisHarness;

@@ -7,13 +7,13 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../fixtures/redis-server.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { PARTITION, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
 import { LineProxy } from "../support/line-proxy.js";
-import { ManualClock } from "../support/manual-clock.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../support/redis-server.js";
-import { failure, SessionApi } from "../support/session-api.js";
 
 /** The time that a call waits in tests that wait for its end: long for a busy machine. */
 const WAIT_MS = 1_000;

@@ -17,9 +17,9 @@ import {
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../support/manual-clock.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
-import { SessionApi } from "../support/session-api.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 const TOKENS = 10_000;
 const AT_ONCE = 200;

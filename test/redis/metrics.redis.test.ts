@@ -4,10 +4,10 @@ import { createAuthority } from "#server/authority/create-authority.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { parseSeries, scrape, valueOf } from "../support/prometheus.js";
-import { startRedisServer } from "../support/redis-server.js";
-import { SessionApi } from "../support/session-api.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { parseSeries, scrape, valueOf } from "../../fixtures/prometheus.js";
+import { startRedisServer } from "../../fixtures/redis-server.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 describe("the metrics of a replica on Redis", () => {
   it("show its scripts, its connection, and a Redis that goes away and comes back", async () => {

@@ -1,8 +1,8 @@
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { inject } from "vitest";
 
-import { freshNamespace } from "../support/replica.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { freshNamespace } from "../../fixtures/replica.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 // These tests put the time of their store ahead, so they share it with no others.
 storeUnderTest.create = (options) =>

@@ -5,7 +5,7 @@ import { randomUUID } from "node:crypto";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { inject } from "vitest";
 
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const url = inject("redisUrl");
 // Each authority has data of its own: an audit trail is of a whole deployment.

@@ -6,12 +6,12 @@ import { createServer } from "node:net";
 
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { freePort, listeningPort } from "../support/free-port.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort, listeningPort } from "../../fixtures/free-port.js";
+import { freshNamespace, type Replica, startReplica } from "../../fixtures/replica.js";
+import { createService, say } from "../../fixtures/services.js";
 import { startOtlpReceiver } from "../support/otlp-receiver.js";
-import { freshNamespace, type Replica, startReplica } from "../support/replica.js";
 import { traceService } from "../support/service-traces.js";
-import { createService, say } from "../support/services.js";
 
 const SERVICE = "coatcheck.v1.SessionService";
 const PATIENT = { deadlineMs: 30_000 };

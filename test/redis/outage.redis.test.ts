@@ -8,11 +8,11 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { startCutProxy, type CutProxy } from "../../demo/cut-proxy.js";
+import { startCutProxy, type CutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { startRedisServer, type RedisServer } from "../../fixtures/redis-server.js";
 import { PARTITION, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { startRedisServer, type RedisServer } from "../support/redis-server.js";
 
 const PERSISTENT = { appendonly: "yes", appendfsync: "always" };
 

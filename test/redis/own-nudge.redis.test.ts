@@ -2,8 +2,8 @@
 
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
+import { createRedisHarness } from "../../fixtures/redis-harness.js";
 import { PARTITION, World } from "../contract/world.js";
-import { createRedisHarness } from "../support/redis-harness.js";
 
 describe("a revocation", () => {
   it.each([

@@ -5,10 +5,10 @@ import { join } from "node:path";
 
 import { afterAll, afterEach, beforeAll, describe, expect, inject, it } from "vitest";
 
-import { hashOfKey, newServiceKey } from "../support/callers.js";
-import { TestCa } from "../support/certificates.js";
-import { type Child, startChild, startProcess } from "../support/child.js";
-import { freePort } from "../support/free-port.js";
+import { hashOfKey, newServiceKey } from "../../fixtures/callers.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { type Child, startChild, startProcess } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
 
 // Pastes what `npm start` prints to paste, as it stands, into a shell in the folder of the
 // clone. Only the names of the reader's own files and their service key are given.

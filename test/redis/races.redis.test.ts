@@ -2,9 +2,9 @@
 
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { PARTITION, SUBJECT, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
 
 describe("two replicas on one Redis", () => {
   let a: RedisHarness;

@@ -6,6 +6,10 @@ import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { startRedisEndpoint } from "../../fixtures/redis-endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../fixtures/redis-server.js";
 import {
   cause,
   freshDigest,
@@ -16,12 +20,8 @@ import {
   type Ticket,
   World,
 } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
 import { LineProxy } from "../support/line-proxy.js";
-import { startRedisDoor } from "../support/redis-door.js";
 import { dump, loseSince } from "../support/redis-dump.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../support/redis-server.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 
@@ -55,15 +55,15 @@ async function startPair(): Promise<Pair> {
   const primary = await startServer();
   const follower = await startServer({ replicaof: `127.0.0.1 ${primary.port}` });
   const admin = new Redis(follower.url);
-  const door = await startRedisDoor();
+  const endpoint = await startRedisEndpoint();
   cleanups.push(async () => {
     admin.disconnect();
-    await door.close();
+    await endpoint.close();
   });
-  door.turnTo(primary);
+  endpoint.turnTo(primary);
   await untilFollowing(admin);
   return {
-    url: door.url,
+    url: endpoint.url,
     namespace: `t${randomBase62(10)}:`,
     cutOff: async () => {
       const direct = new Redis(primary.url);
@@ -73,7 +73,7 @@ async function startPair(): Promise<Pair> {
     },
     promote: async () => {
       await primary.kill();
-      door.turnTo(follower);
+      endpoint.turnTo(follower);
     },
   };
 }

@@ -3,7 +3,7 @@
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, inject, it } from "vitest";
 
-import { startRedisServer, type RedisServer } from "../support/redis-server.js";
+import { startRedisServer, type RedisServer } from "../../fixtures/redis-server.js";
 
 describe("RedisServer", () => {
   let server: RedisServer | undefined;

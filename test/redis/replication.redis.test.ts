@@ -4,10 +4,10 @@ import { randomBase62 } from "#server/base/random.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../fixtures/redis-server.js";
 import { mustBe, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../support/redis-server.js";
 
 /** Long enough for whatever is expected to happen, on a busy machine too. */
 const LONG_MS = 20_000;

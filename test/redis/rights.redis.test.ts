@@ -7,11 +7,11 @@ import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/re
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
 import { CollectedLog } from "../support/collected-log.js";
-import { eventually } from "../support/eventually.js";
 import { RIGHTS, type RestrictedRedis, startRestrictedRedis } from "../support/least-rights.js";
-import { ManualClock } from "../support/manual-clock.js";
 import { startRedisCluster } from "../support/redis-cluster.js";
 
 const COMMANDS = RIGHTS.filter((word) => word.startsWith("+")).map((word) => word.slice(1));

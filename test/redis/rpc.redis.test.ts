@@ -8,11 +8,11 @@ import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { startRedisServer } from "../support/redis-server.js";
-import { failure, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { startRedisServer } from "../../fixtures/redis-server.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 // The handlers' tests say nothing about a store, so they hold with Redis as well. Each file's
 // authorities share a namespace of their own.

@@ -6,9 +6,9 @@ import { loadScript, SCRIPT_NAMES } from "#server/store/redis/link/scripts.js";
 import { StoreUnavailableError, UnsupportedSchemaError } from "#server/store/store-error.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { ROOT } from "../../fixtures/child.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { PARTITION, START_MS, World } from "../contract/world.js";
-import { ROOT } from "../support/child.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
 
 const LUA_DIR = `${ROOT}server/lua/`;
 

@@ -15,8 +15,8 @@ import {
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { createRedisHarness, keysOf, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { PARTITION, request, World } from "../contract/world.js";
-import { createRedisHarness, keysOf, type RedisHarness } from "../support/redis-harness.js";
 
 describe("a dump of Redis", () => {
   let harness: RedisHarness;

@@ -3,9 +3,9 @@
 import { systemClock } from "#server/base/clock.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
 import { SentinelDeployment } from "../support/sentinels.js";
 import { SessionLoad } from "../support/session-load.js";
 

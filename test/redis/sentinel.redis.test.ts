@@ -6,10 +6,10 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { TestCa } from "../support/certificates.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { lacksTls, REDIS_PROGRAM } from "../support/redis-program.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { lacksTls, REDIS_PROGRAM } from "../../fixtures/redis-program.js";
 import { WatchedRedis } from "../support/watched-redis.js";
 
 const PARTITION = 5;

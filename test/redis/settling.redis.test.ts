@@ -2,8 +2,8 @@
 
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { PARTITION, World } from "../contract/world.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
 
 let harness: RedisHarness;
 let other: RedisHarness;

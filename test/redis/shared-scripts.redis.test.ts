@@ -5,9 +5,9 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { failSaving, type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { PARTITION, World } from "../contract/world.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { failSaving, type RedisServer, startRedisServer } from "../support/redis-server.js";
 
 let server: RedisServer;
 let harness: RedisHarness;

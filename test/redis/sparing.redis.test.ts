@@ -6,10 +6,10 @@ import { compareRevisions, type Revision } from "#server/session/revision.js";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { PARTITION, SUBJECT, TENANT, type Ticket, World } from "../contract/world.js";
 import { dump, loseSince } from "../support/redis-dump.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
 
 type Dump = Awaited<ReturnType<typeof dump>>;
 

@@ -6,13 +6,13 @@ import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { type Child, startChild } from "../support/child.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { CollectedLog } from "../support/collected-log.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { ManualClock } from "../support/manual-clock.js";
 import { REDIS_KINDS, type RedisOfKind, startRedisOfKind } from "../support/redis-kinds.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
 
 const cleanups: (() => Promise<void>)[] = [];
 

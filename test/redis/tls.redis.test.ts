@@ -8,10 +8,10 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { TestCa } from "../support/certificates.js";
-import { freePort } from "../support/free-port.js";
-import { lacksTls, REDIS_PROGRAM } from "../support/redis-program.js";
-import { type RedisServer, startRedisServer } from "../support/redis-server.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { lacksTls, REDIS_PROGRAM } from "../../fixtures/redis-program.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 
 describe.skipIf(lacksTls(REDIS_PROGRAM))("rediss://", () => {
   let ca: TestCa;

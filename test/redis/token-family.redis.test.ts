@@ -3,8 +3,8 @@
 
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
 import { freshDigest, PARTITION, type Ticket, World } from "../contract/world.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
 
 describe("a session of a version without token families", () => {
   let harness: RedisHarness;

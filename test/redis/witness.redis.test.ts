@@ -6,13 +6,13 @@ import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { startRedisEndpoint } from "../../fixtures/redis-endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
+import { startRedisServer, type RedisServer } from "../../fixtures/redis-server.js";
 import { PARTITION, type Ticket, World } from "../contract/world.js";
-import { eventually } from "../support/eventually.js";
-import { ManualClock } from "../support/manual-clock.js";
-import { startRedisDoor } from "../support/redis-door.js";
 import { dump, restore } from "../support/redis-dump.js";
-import { createRedisHarness, type RedisHarness } from "../support/redis-harness.js";
-import { startRedisServer, type RedisServer } from "../support/redis-server.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 
@@ -169,7 +169,7 @@ describe("a replica that has not followed the log", () => {
 });
 
 describe("a name that led to the wrong Redis for a moment", () => {
-  /** Follows the log of one Redis through a door, and comes to an empty one that says it is primary. */
+  /** Follows the log of one Redis through an endpoint, and comes to an empty one that says it is primary. */
   async function loseTheWay(): Promise<{
     replica: Replica;
     real: RedisServer;
@@ -178,21 +178,21 @@ describe("a name that led to the wrong Redis for a moment", () => {
     login: Ticket;
   }> {
     const [real, wrong] = await Promise.all([startServer(), startServer()]);
-    const door = await startRedisDoor();
-    cleanups.push(door.close);
-    door.turnTo(real);
-    const replica = await startReplica(door.url, `t${randomBase62(10)}:`);
+    const endpoint = await startRedisEndpoint();
+    cleanups.push(endpoint.close);
+    endpoint.turnTo(real);
+    const replica = await startReplica(endpoint.url, `t${randomBase62(10)}:`);
     await revokeTimes(replica.world, 4);
     const login = await replica.world.rotate(await replica.world.create(), "login");
     const last = await replica.world.head();
     const { keys, redis } = replica.harness;
     await redis.hset(keys.head(PARTITION), "opened", Date.now() - 3_600_000);
-    door.turnTo(wrong);
+    endpoint.turnTo(wrong);
     const elsewhere = await eventually(
       async () => await replica.world.head().catch(() => undefined),
     );
     expect(elsewhere).toMatchObject({ sequence: 0 });
-    return { replica, real, turnTo: door.turnTo, last, login };
+    return { replica, real, turnTo: endpoint.turnTo, last, login };
   }
 
   it("costs nobody the session that had just logged in", async () => {
@@ -236,12 +236,12 @@ describe("a name that led to the wrong Redis for a moment", () => {
     const last = await revokeTimes(followed.world, 5);
     const { keys, redis } = followed.harness;
     await redis.hset(keys.head(PARTITION), "opened", Date.now() - 3_600_000);
-    const door = await startRedisDoor();
-    cleanups.push(door.close);
-    door.turnTo(wrong);
-    const { world } = await startReplica(door.url, namespace);
+    const endpoint = await startRedisEndpoint();
+    cleanups.push(endpoint.close);
+    endpoint.turnTo(wrong);
+    const { world } = await startReplica(endpoint.url, namespace);
 
-    door.turnTo(real);
+    endpoint.turnTo(real);
     await eventually(async () =>
       String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),
     );
@@ -272,19 +272,19 @@ describe("a replica that started at a primary that was replaced", () => {
     await newer.replicaof("NO", "ONE");
     if (isUsed) await startReplica(promoted.url, namespace);
     await first.stop();
-    const door = await startRedisDoor();
-    cleanups.push(door.close);
-    door.turnTo(old);
-    const { world } = await startReplica(door.url, namespace);
+    const endpoint = await startRedisEndpoint();
+    cleanups.push(endpoint.close);
+    endpoint.turnTo(old);
+    const { world } = await startReplica(endpoint.url, namespace);
     const lost = await world.head();
     await first.harness.redis.hset(head, "opened", Date.now() - 7_200_000);
 
-    door.turnTo(promoted);
+    endpoint.turnTo(promoted);
 
     const found = await eventually(async () => await world.head().catch(() => undefined));
     expect(found.generation).toBeGreaterThan(lost.generation);
 
-    door.turnTo(old);
+    endpoint.turnTo(old);
     await world.elapse(3_600_000);
     await eventually(async () =>
       String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),

@@ -21,10 +21,10 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { createService, say, warm } from "../support/services.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
-import { storeUnderTest, wrappedStore } from "../support/wrapped-store.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService, say, warm } from "../../fixtures/services.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest, wrappedStore } from "../../fixtures/wrapped-store.js";
 
 const SERVICE = "coatcheck.v1.SessionService/";
 

@@ -4,11 +4,11 @@ import { DAY_MS, HOUR_MS } from "#server/store/statistics.js";
 import { type GetStatsResponse, ListAuditEventsRequest, RevocationReason } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { scrape, valueOf } from "../../fixtures/prometheus.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
 import { CollectedLog } from "../support/collected-log.js";
-import { ManualClock } from "../support/manual-clock.js";
 import { runOperator } from "../support/operator.js";
-import { scrape, valueOf } from "../support/prometheus.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
 
 let clock: ManualClock;
 let log: CollectedLog;

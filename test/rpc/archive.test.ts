@@ -4,8 +4,8 @@ import { join } from "node:path";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { startKeyedAuthority } from "../support/keyed-authority.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { startKeyedAuthority } from "../../fixtures/keyed-authority.js";
 import { runOperator } from "../support/operator.js";
 
 it("keeps attributes encrypted in the archive, and opens them with their key alone (S-58)", async () => {

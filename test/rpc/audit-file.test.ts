@@ -8,10 +8,10 @@ import { type Authority, createAuthority } from "#server/authority/create-author
 import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
-import { ROOT } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { ROOT } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const PAGE = readFileSync(`${ROOT}server/docs/operating.md`, "utf8");
 const MARKED = /<!-- test: audit line -->\n\n```json\n([\s\S]*?)```/;

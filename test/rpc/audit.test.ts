@@ -23,11 +23,11 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
-import { exchange, importOne, logOut } from "../support/migration.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+} from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { exchange, importOne, logOut } from "../../fixtures/migration.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const METHODS = {
   ...SessionServiceService,

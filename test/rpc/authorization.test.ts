@@ -50,9 +50,9 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
-import { readFailure } from "../support/session-api.js";
+} from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { readFailure } from "../../fixtures/session-api.js";
 
 // S-27 and S-28: every method × (five roles and no caller) × (own tenant, foreign tenant), each
 // cell as a call on a real connection, all of them expected from the one table.

@@ -6,10 +6,10 @@ import type { ValidateCommand } from "#server/store/commands/validate-session.js
 import { createSessionClient, type Validation } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startCutProxy } from "../../demo/cut-proxy.js";
-import { eventually } from "../support/eventually.js";
-import { ManualClock } from "../support/manual-clock.js";
-import { wrappedStore, type Intercept } from "../support/wrapped-store.js";
+import { startCutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { wrappedStore, type Intercept } from "../../fixtures/wrapped-store.js";
 import { tokenIn } from "../unit/client/support/batching-bench.js";
 import { pending } from "../unit/client/support/fake-transport.js";
 

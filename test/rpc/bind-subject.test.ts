@@ -17,9 +17,9 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { failure, SessionApi } from "../support/session-api.js";
-import { type Intercept, wrappedStore } from "../support/wrapped-store.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";
 
 let authority: Authority;
 let api: SessionApi;

@@ -7,11 +7,11 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
-import { createService } from "../support/services.js";
-import { failure, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+} from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService } from "../../fixtures/services.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 import { TestWatch } from "./watch-client.js";
 
 // Shows that a caller may do what the configuration says now, on open streams too (S-27, S-28).

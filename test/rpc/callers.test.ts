@@ -17,13 +17,13 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { type Child, startChild } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { createService } from "../support/services.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+} from "../../fixtures/callers.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { createService } from "../../fixtures/services.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const ALL = ["issuer", "validator", "revoker", "auditor"] as const;
 const ACME: TestCaller = { name: "acme", roles: ALL, tenants: ["acme"], key: newServiceKey() };

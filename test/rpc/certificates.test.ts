@@ -13,12 +13,12 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { type Certificate, rawNames, TestCa } from "../support/certificates.js";
-import { type Child, startChild } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { failure, SessionApi } from "../support/session-api.js";
+} from "../../fixtures/callers.js";
+import { type Certificate, rawNames, TestCa } from "../../fixtures/certificates.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { TestWatch } from "./watch-client.js";
 
 const LOGIN = "spiffe://example.org/login";

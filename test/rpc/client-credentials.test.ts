@@ -8,9 +8,9 @@ import {
   hashOfKey,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { TestCa } from "../support/certificates.js";
-import { createService, say } from "../support/services.js";
+} from "../../fixtures/callers.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { createService, say } from "../../fixtures/services.js";
 
 // Shows the SDK saying who it is: by a service key (S-49) or a certificate (S-26).
 

@@ -6,11 +6,11 @@ import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporte
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { declared, parseSeries, valueOf } from "../../fixtures/prometheus.js";
+import { createService, warm } from "../../fixtures/services.js";
 import { readMetricTable } from "../support/metric-table.js";
-import { declared, parseSeries, valueOf } from "../support/prometheus.js";
-import { createService, warm } from "../support/services.js";
 
 let authority: TestAuthority;
 

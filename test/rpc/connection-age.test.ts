@@ -1,7 +1,7 @@
 import type { Revision } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
 import { StrictReader } from "../unit/server/watch/strict-reader.js";
 import { startWatchAuthority, type TestWatch, type WatchAuthority } from "./watch-client.js";
 

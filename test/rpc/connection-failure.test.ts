@@ -19,11 +19,11 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { type Certificate, TestCa } from "../support/certificates.js";
-import { eventually } from "../support/eventually.js";
-import { freePort, listeningPort } from "../support/free-port.js";
-import { createService } from "../support/services.js";
+} from "../../fixtures/callers.js";
+import { type Certificate, TestCa } from "../../fixtures/certificates.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort, listeningPort } from "../../fixtures/free-port.js";
+import { createService } from "../../fixtures/services.js";
 
 /*
  * Each way to get an address, a port or a certificate wrong, for real: the SDK says which it

@@ -12,10 +12,10 @@ import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
 import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../support/callers.js";
-import { TestCa } from "../support/certificates.js";
-import { eventually } from "../support/eventually.js";
-import { failure, SessionApi } from "../support/session-api.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
 
 const closers: (() => Promise<void> | void)[] = [];
 const key = newServiceKey();

@@ -24,10 +24,10 @@ import {
 } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
+import { readFailure, SessionApi } from "../../fixtures/session-api.js";
+import { wrappedStore } from "../../fixtures/wrapped-store.js";
 import { callEnvironment } from "../support/call-environment.js";
-import { eventually } from "../support/eventually.js";
-import { readFailure, SessionApi } from "../support/session-api.js";
-import { wrappedStore } from "../support/wrapped-store.js";
 
 const UNARY = [
   ...Object.values(SessionServiceService),

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from "vitest";
 
-import { startChild, type Child } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
+import { startChild, type Child } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
 
 const running: Child[] = [];
 

@@ -8,11 +8,11 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
+} from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 import { HealthClient } from "../support/health.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
 
 const ORDERS: TestCaller = {
   name: "orders",

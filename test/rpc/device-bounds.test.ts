@@ -3,9 +3,9 @@ import type { SessionClient } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createService, warm } from "../support/services.js";
-import { SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { createService, warm } from "../../fixtures/services.js";
+import { SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 /*
  * The device as a browser tells it: a user agent of any length, an address however it is

@@ -2,8 +2,8 @@ import { createAuthority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { createService, warm } from "../support/services.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService, warm } from "../../fixtures/services.js";
 
 const IDLE_MS = 600_000;
 

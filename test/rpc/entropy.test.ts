@@ -4,9 +4,9 @@ import { parseToken } from "#server/session/token.js";
 import { RotationTrigger } from "@coatcheck/proto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { SessionApi } from "../../fixtures/session-api.js";
+import { wrappedStore } from "../../fixtures/wrapped-store.js";
 import { changingBits, secretBytes } from "../support/bits.js";
-import { SessionApi } from "../support/session-api.js";
-import { wrappedStore } from "../support/wrapped-store.js";
 
 // Everything secret is as random as it says (S-01). A generator that fills 8 bytes of 32 makes
 // tokens that look right and can be guessed: each bit has to be seen both set and clear.

@@ -3,10 +3,10 @@ import { createServer, type Server } from "node:net";
 import { type Authority, createAuthority } from "#server/authority/create-authority.js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { startChild } from "../support/child.js";
-import { freePort } from "../support/free-port.js";
+import { startChild } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { createService } from "../../fixtures/services.js";
 import { runOperator } from "../support/operator.js";
-import { createService } from "../support/services.js";
 
 // The environment that a process finds itself in, and that nobody wrote for it.
 

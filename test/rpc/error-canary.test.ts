@@ -14,11 +14,11 @@ import {
 import { Client, credentials, type ServiceError } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { startChild } from "../support/child.js";
-import { freePort } from "../support/free-port.js";
-import { scrape } from "../support/prometheus.js";
-import { invoke, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { startChild } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { scrape } from "../../fixtures/prometheus.js";
+import { invoke, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const CANARY = "canary-10.0.0.7:6379";
 

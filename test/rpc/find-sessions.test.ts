@@ -15,8 +15,8 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../support/session-api.js";
-import { type Intercept, wrappedStore } from "../support/wrapped-store.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";
 import { withAuthority } from "./with-authority.js";
 
 let api: SessionApi;

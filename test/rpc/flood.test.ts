@@ -13,11 +13,11 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
-import { heapBytes } from "../support/heap-bytes.js";
-import { invoke, SessionApi } from "../support/session-api.js";
-import { wrappedStore } from "../support/wrapped-store.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { heapBytes } from "../../fixtures/heap-bytes.js";
+import { invoke, SessionApi } from "../../fixtures/session-api.js";
+import { wrappedStore } from "../../fixtures/wrapped-store.js";
 
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
 const WATCH = "/coatcheck.v1.RevocationService/WatchRevocations";

@@ -19,10 +19,10 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+} from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const ISSUER = caller("issuer", ["issuer", "revoker", "auditor"], "*");
 const EDGE = caller("edge", ["validator"], ["acme"]);

@@ -6,7 +6,7 @@ import { type Authority, createAuthority } from "#server/authority/create-author
 import { ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
 import {
   callHead,
   FLAGS,
@@ -16,8 +16,8 @@ import {
   settings,
   WINDOW_MAX,
   windowUpdate,
-} from "../support/http2-frames.js";
-import { SessionApi } from "../support/session-api.js";
+} from "../../fixtures/http2-frames.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
 

@@ -5,8 +5,8 @@ import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { heapBytes } from "../support/heap-bytes.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { heapBytes } from "../../fixtures/heap-bytes.js";
 
 const SERVING = "0801";
 const SERVICE_UNKNOWN = "0803";

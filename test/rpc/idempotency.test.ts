@@ -4,8 +4,8 @@ import { type Authority, createAuthority } from "#server/authority/create-author
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 let authority: Authority;
 let api: SessionApi;

@@ -17,10 +17,10 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { createService, warm } from "../support/services.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
-import { boundStore, storeUnderTest } from "../support/wrapped-store.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService, warm } from "../../fixtures/services.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
+import { boundStore, storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
 

@@ -26,11 +26,17 @@ import {
 import { type ClientOptions, credentials, InterceptingCall, status as Status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { heapBytes } from "../support/heap-bytes.js";
-import { createService } from "../support/services.js";
-import { type Failure, failure, invoke, readDetails, SessionApi } from "../support/session-api.js";
-import { wrappedStore } from "../support/wrapped-store.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { heapBytes } from "../../fixtures/heap-bytes.js";
+import { createService } from "../../fixtures/services.js";
+import {
+  type Failure,
+  failure,
+  invoke,
+  readDetails,
+  SessionApi,
+} from "../../fixtures/session-api.js";
+import { wrappedStore } from "../../fixtures/wrapped-store.js";
 import { TestWatch } from "./watch-client.js";
 
 // So long that no test sees its end.

@@ -4,9 +4,9 @@ import { connect } from "node:http2";
 import { RevocationServiceService } from "@coatcheck/proto";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { type Child, startChild } from "../support/child.js";
-import { freePort } from "../support/free-port.js";
-import { failure, SessionApi } from "../support/session-api.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
 
 const MAIN = "server/src/main.ts";
 const running: Child[] = [];

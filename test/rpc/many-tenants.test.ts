@@ -3,11 +3,11 @@ import { createSessionClient, type SessionClient, type Tenants } from "@coatchec
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
-import { msUntilDropped, say, warm } from "../support/services.js";
-import { failure, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { msUntilDropped, say, warm } from "../../fixtures/services.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 // Shows one service of many tenants at a real authority (P-103, P-108, P-109).
 

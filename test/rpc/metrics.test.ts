@@ -23,13 +23,13 @@ import {
 import { Metadata } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { TestCa, type Certificate } from "../support/certificates.js";
-import { eventually } from "../support/eventually.js";
+import { TestCa, type Certificate } from "../../fixtures/certificates.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { declared, parseSeries, scrape, valueOf } from "../../fixtures/prometheus.js";
+import { createService } from "../../fixtures/services.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
+import { wrappedStore } from "../../fixtures/wrapped-store.js";
 import { readMetricTable, type MetricRow } from "../support/metric-table.js";
-import { declared, parseSeries, scrape, valueOf } from "../support/prometheus.js";
-import { createService } from "../support/services.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
-import { wrappedStore } from "../support/wrapped-store.js";
 import { TestWatch } from "./watch-client.js";
 
 const METRICS_LISTEN = { host: "127.0.0.1", port: 0 };

@@ -16,9 +16,9 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { exchange, importOne, logOut } from "../support/migration.js";
-import { invoke, SessionApi } from "../support/session-api.js";
-import { type Intercept, wrappedStore } from "../support/wrapped-store.js";
+import { exchange, importOne, logOut } from "../../fixtures/migration.js";
+import { invoke, SessionApi } from "../../fixtures/session-api.js";
+import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";
 
 const MINUTE_MS = 60_000;
 const GRACE_MS = 2 * MINUTE_MS;

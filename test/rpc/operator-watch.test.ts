@@ -11,11 +11,11 @@ import { systemClock } from "#server/base/clock.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { type Child, startChild, startProcess } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
+import { type Child, startChild, startProcess } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { SessionApi } from "../../fixtures/session-api.js";
+import { boundStore, storeUnderTest } from "../../fixtures/wrapped-store.js";
 import { runOperator } from "../support/operator.js";
-import { SessionApi } from "../support/session-api.js";
-import { boundStore, storeUnderTest } from "../support/wrapped-store.js";
 
 type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
 

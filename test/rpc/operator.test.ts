@@ -4,11 +4,11 @@ import { type Authority, createAuthority } from "#server/authority/create-author
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { startChild } from "../support/child.js";
-import { freePort } from "../support/free-port.js";
+import { startChild } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 import { type OperatorRun, runOperator } from "../support/operator.js";
-import { SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
 
 let authority: Authority;
 let store: Store;

@@ -8,19 +8,19 @@ import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
 import { credentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { type CutProxy, startCutProxy } from "../../demo/cut-proxy.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { TestCa } from "../support/certificates.js";
-import { type Child, startChild } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
-import { declared, scrape, valueOf } from "../support/prometheus.js";
-import { SessionApi } from "../support/session-api.js";
+} from "../../fixtures/callers.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { declared, scrape, valueOf } from "../../fixtures/prometheus.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 const TENANT = "coatcheck-probe";
 const PROBE: TestCaller = {

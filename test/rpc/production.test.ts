@@ -4,10 +4,10 @@ import { SessionServiceService } from "@coatcheck/proto";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { newServiceKey } from "../support/callers.js";
-import { type Child, startChild } from "../support/child.js";
-import { eventually } from "../support/eventually.js";
-import { freePort } from "../support/free-port.js";
+import { newServiceKey } from "../../fixtures/callers.js";
+import { type Child, startChild } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
 
 // S-30: what helps a developer and an attacker is not there unless it was asked for.
 

@@ -6,10 +6,10 @@ import type { Store } from "#server/store/store.js";
 import { Propagation, RevokeAllSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { createService } from "../support/services.js";
-import { invoke, SessionApi } from "../support/session-api.js";
-import { boundStore, storeUnderTest } from "../support/wrapped-store.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService } from "../../fixtures/services.js";
+import { invoke, SessionApi } from "../../fixtures/session-api.js";
+import { boundStore, storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 

@@ -13,8 +13,8 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../support/session-api.js";
-import { boundStore } from "../support/wrapped-store.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { boundStore } from "../../fixtures/wrapped-store.js";
 
 const POLICY = { idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
 

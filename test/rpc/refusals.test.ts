@@ -18,11 +18,11 @@ import {
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
-import { parseSeries, scrape } from "../support/prometheus.js";
-import { failure, invoke, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+} from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { parseSeries, scrape } from "../../fixtures/prometheus.js";
+import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const HOME = { id: "laptop", name: "", ipAddress: "192.0.2.1", userAgent: "Firefox" };
 const ISSUER = caller("issuer", ["issuer", "revoker", "auditor"], "*");

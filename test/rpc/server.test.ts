@@ -16,9 +16,9 @@ import {
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { failure, SessionApi } from "../support/session-api.js";
-import { boundStore, wrappedStore } from "../support/wrapped-store.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { boundStore, wrappedStore } from "../../fixtures/wrapped-store.js";
 
 const open: Authority[] = [];
 const READINESS = ["", "coatcheck.v1.SessionService", "coatcheck.v1.RevocationService"];

@@ -17,9 +17,9 @@ import {
 } from "@coatcheck/proto";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createService } from "../support/services.js";
-import { failure, SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { createService } from "../../fixtures/services.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;

@@ -7,10 +7,10 @@ import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { ManualClock } from "../support/manual-clock.js";
-import { createService, warm } from "../support/services.js";
-import { SessionApi } from "../support/session-api.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import { createService, warm } from "../../fixtures/services.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 
 const MINUTE_MS = 60_000;
 const TEN_O_CLOCK = Date.UTC(2020, 0, 1, 10);

@@ -13,9 +13,9 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startKeyedAuthority } from "../support/keyed-authority.js";
-import { exchange, importOne } from "../support/migration.js";
-import { failure, invoke } from "../support/session-api.js";
+import { startKeyedAuthority } from "../../fixtures/keyed-authority.js";
+import { exchange, importOne } from "../../fixtures/migration.js";
+import { failure, invoke } from "../../fixtures/session-api.js";
 
 const STATE = {
   "ui_state/theme": "midnight",

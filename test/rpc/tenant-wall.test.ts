@@ -2,8 +2,8 @@ import { createAuthority, type Authority } from "#server/authority/create-author
 import type { SessionClient } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createService } from "../support/services.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { createService } from "../../fixtures/services.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 /*
  * The wall of the SDK's tenant, and that of a user's page: whatever a client is handed, it

@@ -9,11 +9,11 @@ import { ServerCredentials } from "@grpc/grpc-js";
 import { context, INVALID_SPAN_CONTEXT, trace } from "@opentelemetry/api";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../support/callers.js";
-import { eventually } from "../support/eventually.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService, warm } from "../../fixtures/services.js";
+import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { traceService } from "../support/service-traces.js";
-import { createService, warm } from "../support/services.js";
-import { failure, SessionApi } from "../support/session-api.js";
 import { tokenIn } from "../unit/client/support/batching-bench.js";
 
 const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags: 0 };

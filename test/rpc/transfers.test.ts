@@ -24,8 +24,8 @@ import {
 import { credentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { TestCa } from "../support/certificates.js";
-import { eventually } from "../support/eventually.js";
+import { TestCa } from "../../fixtures/certificates.js";
+import { eventually } from "../../fixtures/eventually.js";
 import {
   callHead,
   FLAGS,
@@ -35,10 +35,10 @@ import {
   settings,
   WINDOW_MAX,
   windowUpdate,
-} from "../support/http2-frames.js";
-import { parseSeries, scrape } from "../support/prometheus.js";
-import { SessionApi } from "../support/session-api.js";
-import { storeUnderTest, wrappedStore } from "../support/wrapped-store.js";
+} from "../../fixtures/http2-frames.js";
+import { parseSeries, scrape } from "../../fixtures/prometheus.js";
+import { SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest, wrappedStore } from "../../fixtures/wrapped-store.js";
 
 const MIB = 1024 * 1024;
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";

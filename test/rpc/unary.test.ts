@@ -22,9 +22,9 @@ import {
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { failure, readDetails, readFailure, SessionApi } from "../support/session-api.js";
-import { type Intercept, wrappedStore } from "../support/wrapped-store.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { failure, readDetails, readFailure, SessionApi } from "../../fixtures/session-api.js";
+import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";
 
 const CANARY = "canary-10.0.0.7:6379";
 

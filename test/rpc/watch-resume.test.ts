@@ -1,8 +1,8 @@
 import { ResetReason, type Revision, SyncRevocationsRequest } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
-import { pick, seededRandom } from "../support/seeded-random.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { pick, seededRandom } from "../../fixtures/seeded-random.js";
 import { StrictReader } from "../unit/server/watch/strict-reader.js";
 import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
 

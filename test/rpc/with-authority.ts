@@ -7,8 +7,8 @@ import {
 } from "#server/authority/create-authority.js";
 import { afterAll, beforeAll, beforeEach } from "vitest";
 
-import { SessionApi } from "../support/session-api.js";
-import { storeUnderTest } from "../support/wrapped-store.js";
+import { SessionApi } from "../../fixtures/session-api.js";
+import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 /** The calls of the authority, and a subject that no other test uses. */
 interface Given {

@@ -7,7 +7,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 import { type Feature, FEATURES } from "./features.js";
 import type { Batch, BatchResult } from "./schedules.js";
 

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 
 const FOLDER = join(ROOT, "node_modules/.cache/coatcheck-servers");
 const INSTALL_TIMEOUT_MS = 300_000;

@@ -11,8 +11,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { ROOT } from "../support/child.js";
-import { productOf } from "../support/redis-program.js";
+import { ROOT } from "../../fixtures/child.js";
+import { productOf } from "../../fixtures/redis-program.js";
 import { installServer, SERVERS } from "./binaries.js";
 
 /** The counts of Vitest's report. A file that does not load is in none of them. */

@@ -18,8 +18,8 @@ import {
   productOfInfo,
   REDIS_PROGRAM,
   type RedisProduct,
-} from "./redis-program.js";
-import { startRedisServer } from "./redis-server.js";
+} from "../../fixtures/redis-program.js";
+import { startRedisServer } from "../../fixtures/redis-server.js";
 
 /** A Redis that answers, and the way to give it back. */
 export interface AcquiredRedis {

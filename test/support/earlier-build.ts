@@ -5,9 +5,9 @@ import { join } from "node:path";
 
 import type { createSessionClient } from "@coatcheck/client";
 
-import { startProcess, ROOT } from "./child.js";
-import { freePort } from "./free-port.js";
-import type { Replica } from "./replica.js";
+import { startProcess, ROOT } from "../../fixtures/child.js";
+import { freePort } from "../../fixtures/free-port.js";
+import type { Replica } from "../../fixtures/replica.js";
 
 /**
  * The last commit before owners, token families and reports of refusals came into the contract.

@@ -1,6 +1,6 @@
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 
-import type { RedisServer } from "./redis-server.js";
+import type { RedisServer } from "../../fixtures/redis-server.js";
 
 /**
  * A proxy that understands Redis, as Envoy does: a client keeps its connection while the Redis

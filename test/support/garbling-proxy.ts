@@ -12,7 +12,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 
-import { pick, seededRandom } from "./seeded-random.js";
+import { pick, seededRandom } from "../../fixtures/seeded-random.js";
 
 type Method = MethodDefinition<unknown, unknown>;
 

@@ -7,7 +7,7 @@ import { argv, stdout } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getHeapSnapshot } from "node:v8";
 
-import { createService } from "./services.js";
+import { createService } from "../../fixtures/services.js";
 
 const TOKEN = /cc1_0[0-9a-f][0-9A-Za-z]{71}/g;
 /** The longest match: a token that two chunks share is in the second one's head. */

@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 
 import { Redis } from "ioredis";
 
-import { ROOT } from "./child.js";
-import { type RedisServer, startRedisServer } from "./redis-server.js";
+import { ROOT } from "../../fixtures/child.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 
 const NAME = "coatcheck";
 

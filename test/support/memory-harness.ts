@@ -1,8 +1,8 @@
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { StoreOptions } from "#server/store/store.js";
 
-import type { StoreHarness } from "../contract/harness.js";
-import { ManualClock } from "./manual-clock.js";
+import { ManualClock } from "../../fixtures/manual-clock.js";
+import type { StoreHarness } from "../../fixtures/store-harness.js";
 
 /** Starts a memory store on a clock of its own. Its reaper is off. */
 export async function createMemoryHarness(options?: Partial<StoreOptions>): Promise<StoreHarness> {

@@ -1,7 +1,7 @@
 // Loaded into a process before its entry: on SIGUSR2 it collects garbage and prints the bytes
 // that are left in use, those outside of the heap included.
 
-import { heapBytes } from "./heap-bytes.js";
+import { heapBytes } from "../../fixtures/heap-bytes.js";
 
 let prints = 0;
 

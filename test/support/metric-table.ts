@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "./child.js";
+import { ROOT } from "../../fixtures/child.js";
 
 /** One row of a table of metrics. */
 export interface MetricRow {

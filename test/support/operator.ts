@@ -1,4 +1,4 @@
-import { type ChildExit, startChild } from "./child.js";
+import { type ChildExit, startChild } from "../../fixtures/child.js";
 
 /** The outcome of one run of the operator's command. */
 export interface OperatorRun extends ChildExit {

@@ -1,8 +1,8 @@
 import { Redis } from "ioredis";
 
-import { eventually } from "./eventually.js";
-import { freePort } from "./free-port.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "./redis-server.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../fixtures/redis-server.js";
 
 const RANGES = [
   [0, 5_460],

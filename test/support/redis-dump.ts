@@ -1,6 +1,6 @@
 import type { Redis } from "ioredis";
 
-import { keysOf } from "./redis-harness.js";
+import { keysOf } from "../../fixtures/redis-harness.js";
 
 /** Every key with its value, as `DUMP` has it. */
 export async function dump(redis: Redis, namespace: string): Promise<ReadonlyMap<string, Buffer>> {

@@ -3,11 +3,11 @@ import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import { startProcess } from "./child.js";
-import { eventually } from "./eventually.js";
-import { freePort } from "./free-port.js";
-import { REDIS_PROGRAM } from "./redis-program.js";
-import { type RedisServer, startRedisServer } from "./redis-server.js";
+import { startProcess } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { REDIS_PROGRAM } from "../../fixtures/redis-program.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 
 /** The kinds of Redis that a URL can name. */
 export const REDIS_KINDS = ["single", "cluster", "sentinel"] as const;

@@ -5,7 +5,7 @@
 import { argv, stdout } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { createService } from "./services.js";
+import { createService } from "../../fixtures/services.js";
 
 const [, , address = "", sessionId = "", delayMs = "0"] = argv;
 const service = createService(address);

@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 
 import type { Reporter, TestRunEndReason, TestSpecification } from "vitest/node";
 
-import { ROOT } from "./child.js";
+import { ROOT } from "../../fixtures/child.js";
 
 const NOTE = `${ROOT}node_modules/.vite/all-tests-seconds`;
 

@@ -4,10 +4,10 @@ import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import { type Child, startProcess } from "./child.js";
-import { eventually } from "./eventually.js";
-import { freePort } from "./free-port.js";
-import { type RedisServer, startRedisServer } from "./redis-server.js";
+import { type Child, startProcess } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 
 /**
  * The periods at which Sentinels look and talk, in ms. Their own are up to 10 s. One that hears

@@ -2,8 +2,8 @@ import { sleep } from "#server/base/sleep.js";
 import { mintSessionId } from "#server/session/token.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 
+import { eventually } from "../../fixtures/eventually.js";
 import { PARTITION, subjectOf, type Ticket, type World } from "../contract/world.js";
-import { eventually } from "./eventually.js";
 
 /** The pause after a call that failed, in ms: without a connection each fails at once. */
 const PAUSE_MS = 5;

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import ts from "typescript";
 
-import { ROOT, startChild, type Child } from "./child.js";
+import { ROOT, startChild, type Child } from "../../fixtures/child.js";
 import type { SourceFile } from "./files.js";
 
 /** A program that a document tells its reader to paste. */

@@ -5,7 +5,7 @@ import {
   type IncomingHttpHeaders,
 } from "node:http2";
 
-import { grpcMessage } from "./http2-frames.js";
+import { grpcMessage } from "../../fixtures/http2-frames.js";
 
 /** The options of a stuck watch. */
 interface StuckWatchOptions {

@@ -4,12 +4,12 @@ import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import type { TestCa } from "./certificates.js";
-import { type Child, startProcess } from "./child.js";
-import { eventually } from "./eventually.js";
-import { freePort } from "./free-port.js";
-import { REDIS_PROGRAM } from "./redis-program.js";
-import { type RedisServer, startRedisServer } from "./redis-server.js";
+import type { TestCa } from "../../fixtures/certificates.js";
+import { type Child, startProcess } from "../../fixtures/child.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
+import { REDIS_PROGRAM } from "../../fixtures/redis-program.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 
 type Config = Readonly<Record<string, string>>;
 

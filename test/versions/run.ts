@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../support/child.js";
+import { ROOT } from "../../fixtures/child.js";
 import { PREVIOUS, unpack } from "../support/earlier-build.js";
 import { print } from "../support/print.js";
 

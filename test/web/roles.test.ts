@@ -1,7 +1,7 @@
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it, onTestFinished, vi } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../support/callers.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { ShiftedClock } from "../support/shifted-clock.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, startApplication } from "./site.js";

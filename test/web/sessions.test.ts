@@ -3,7 +3,7 @@ import { inspect } from "node:util";
 import type { RequestSession } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../support/eventually.js";
+import { eventually } from "../../fixtures/eventually.js";
 import { connect, FRAMEWORKS, openSite } from "./site.js";
 
 describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 
-import { heapBytes } from "../../../test/support/heap-bytes.js";
+import { heapBytes } from "../../../fixtures/heap-bytes.js";
 import { seedSessions } from "../../core/seed.js";
 import { inLanes, timeEach } from "../load.js";
 import { accepts, fill, openSdk } from "../sdk.js";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 
 import type { TokenLike, Validation } from "@coatcheck/client";
 
-import { eventually } from "../../../test/support/eventually.js";
+import { eventually } from "../../../fixtures/eventually.js";
 import { seedSessions } from "../../core/seed.js";
 import { paced } from "../load.js";
 import { accepts, openSdk } from "../sdk.js";

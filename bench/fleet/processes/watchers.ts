@@ -5,8 +5,8 @@ import { EventEmitter, once } from "node:events";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { sharedMs } from "../../../test/crowd/services.js";
-import { eventually } from "../../../test/support/eventually.js";
+import { eventually } from "../../../fixtures/eventually.js";
+import { sharedMs } from "../../../fixtures/service-fleet.js";
 import type { Seeded } from "../../core/seed.js";
 import { inLanes } from "../load.js";
 import { accepts, fill, openSdk } from "../sdk.js";

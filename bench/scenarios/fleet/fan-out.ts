@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { sharedMs } from "../../../test/crowd/services.js";
-import type { Replica } from "../../../test/support/replica.js";
+import type { Replica } from "../../../fixtures/replica.js";
+import { sharedMs } from "../../../fixtures/service-fleet.js";
 import { startAuthority, startRedis } from "../../core/deployment.js";
 import { cpuOf, interleave, measure, type Throughput } from "../../core/rounds.js";
 import type { Bench, Figure, Scenario } from "../../core/scenario.js";

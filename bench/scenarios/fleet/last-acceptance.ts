@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 
-import { sharedMs } from "../../../test/crowd/services.js";
+import { sharedMs } from "../../../fixtures/service-fleet.js";
 import { startAuthority, startRedis } from "../../core/deployment.js";
 import { cpuOf, interleave, measure, rateOf } from "../../core/rounds.js";
 import type { Bench, Scenario } from "../../core/scenario.js";

@@ -1,4 +1,4 @@
-import { eventually } from "../../../test/support/eventually.js";
+import { eventually } from "../../../fixtures/eventually.js";
 import { startCpuCount } from "../../core/cpu.js";
 import type { Figure, Scenario } from "../../core/scenario.js";
 import { bySecond, latencyOf } from "../../ghz/latencies.js";

@@ -3,8 +3,8 @@ import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { PROXIES, startProxy } from "../../../test/proxies/start-proxy.js";
-import { eventually } from "../../../test/support/eventually.js";
+import { eventually } from "../../../fixtures/eventually.js";
+import { PROXIES, startProxy } from "../../../fixtures/proxies/start-proxy.js";
 import { startBuilt } from "../../core/built.js";
 import type { Processes } from "../../core/cpu.js";
 import { startAuthority, startRedis } from "../../core/deployment.js";

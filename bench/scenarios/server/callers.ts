@@ -1,5 +1,5 @@
-import { callersSection, newServiceKey } from "../../../test/support/callers.js";
-import { TestCa } from "../../../test/support/certificates.js";
+import { callersSection, newServiceKey } from "../../../fixtures/callers.js";
+import { TestCa } from "../../../fixtures/certificates.js";
 import { rates, serverTimes } from "../../core/rounds.js";
 import type { Scenario } from "../../core/scenario.js";
 import { ratio } from "../../core/statistics.js";

@@ -1,4 +1,4 @@
-import { eventually } from "../../../test/support/eventually.js";
+import { eventually } from "../../../fixtures/eventually.js";
 import { startCpuCount } from "../../core/cpu.js";
 import { interleave, rateOf, throughputFigures } from "../../core/rounds.js";
 import type { Figure, Plot, Scenario } from "../../core/scenario.js";

@@ -1,9 +1,9 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 
-import { eventually } from "../../../test/support/eventually.js";
-import { freePort } from "../../../test/support/free-port.js";
-import { scrape, valueOf } from "../../../test/support/prometheus.js";
+import { eventually } from "../../../fixtures/eventually.js";
+import { freePort } from "../../../fixtures/free-port.js";
+import { scrape, valueOf } from "../../../fixtures/prometheus.js";
 import { rates, serverTimes } from "../../core/rounds.js";
 import type { Bench, Scenario } from "../../core/scenario.js";
 import { ratio } from "../../core/statistics.js";

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "../../support/child.js";
+import { ROOT } from "../../../fixtures/child.js";
 import { RULES } from "./rules.js";
 
 const STEMS = [...new Set(RULES.map(({ stem }) => stem))];

@@ -14,7 +14,7 @@ import type { SessionRecord } from "#server/store/commands/session-record.js";
 import type { ValidateCommand } from "#server/store/commands/validate-session.js";
 import { DAY_MS } from "#server/store/statistics.js";
 
-import type { StoreHarness } from "../harness.js";
+import type { StoreHarness } from "../../../fixtures/store-harness.js";
 import { PARTITION, START_MS, SUBJECT, TENANT } from "../world.js";
 import { NormalForm } from "./normal-form.js";
 import type { Step } from "./step.js";

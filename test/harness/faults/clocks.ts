@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Redis } from "ioredis";
 
-import { pick } from "../../support/seeded-random.js";
+import { pick } from "../../../fixtures/seeded-random.js";
 import type { Site } from "../site/site.js";
 import { WallClock } from "../site/wall-clock.js";
 import type { Fault } from "./fault.js";

@@ -2,8 +2,8 @@ import { readdirSync, readFileSync, rmSync, statSync, truncateSync } from "node:
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Child, startProcess } from "../../support/child.js";
-import type { RedisServer } from "../../support/redis-server.js";
+import { type Child, startProcess } from "../../../fixtures/child.js";
+import type { RedisServer } from "../../../fixtures/redis-server.js";
 import type { Site } from "../site/site.js";
 import { type Begun, type Fault, lackOf } from "./fault.js";
 

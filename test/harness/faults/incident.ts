@@ -1,8 +1,8 @@
 import { AdminServiceClient, SetIncidentModeRequest } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
-import { eventually } from "../../support/eventually.js";
-import { pick } from "../../support/seeded-random.js";
+import { eventually } from "../../../fixtures/eventually.js";
+import { pick } from "../../../fixtures/seeded-random.js";
 import { L_MS, type Site } from "../site/site.js";
 import type { Fault } from "./fault.js";
 

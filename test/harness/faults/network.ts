@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { CutProxy } from "../../../demo/cut-proxy.js";
-import { pick, shuffled } from "../../support/seeded-random.js";
+import type { CutProxy } from "../../../fixtures/cut-proxy.js";
+import { pick, shuffled } from "../../../fixtures/seeded-random.js";
 import type { Site } from "../site/site.js";
 import type { Begun, Fault } from "./fault.js";
 import { hinders } from "./proofs.js";

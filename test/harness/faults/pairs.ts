@@ -1,4 +1,4 @@
-import { pick } from "../../support/seeded-random.js";
+import { pick } from "../../../fixtures/seeded-random.js";
 import { L_MS, type Site } from "../site/site.js";
 import type { Fault } from "./fault.js";
 import { NETWORK_FAULTS } from "./network.js";

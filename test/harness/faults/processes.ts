@@ -1,5 +1,5 @@
-import type { Child } from "../../support/child.js";
-import { pick } from "../../support/seeded-random.js";
+import type { Child } from "../../../fixtures/child.js";
+import { pick } from "../../../fixtures/seeded-random.js";
 import type { SiteProcess } from "../site/site-process.js";
 import type { Begun, Fault } from "./fault.js";
 import { isStopped } from "./proofs.js";

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 
-import type { CutProxy } from "../../../demo/cut-proxy.js";
+import type { CutProxy } from "../../../fixtures/cut-proxy.js";
 import type { AuthorityProcess } from "../site/authority-process.js";
 
 /*

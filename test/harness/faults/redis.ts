@@ -4,9 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { HASH_TAGS } from "#server/store/redis/link/keys.js";
 
-import { eventually } from "../../support/eventually.js";
-import type { RedisServer } from "../../support/redis-server.js";
-import { pick } from "../../support/seeded-random.js";
+import { eventually } from "../../../fixtures/eventually.js";
+import type { RedisServer } from "../../../fixtures/redis-server.js";
+import { pick } from "../../../fixtures/seeded-random.js";
 import { L_MS, MAX_LAG_MS, type Site } from "../site/site.js";
 import type { Begun, Fault } from "./fault.js";
 import { isStopped, loses } from "./proofs.js";

@@ -2,8 +2,8 @@ import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Child } from "../../support/child.js";
-import { pick } from "../../support/seeded-random.js";
+import type { Child } from "../../../fixtures/child.js";
+import { pick } from "../../../fixtures/seeded-random.js";
 import { type Begun, type Fault, lackOf } from "./fault.js";
 
 /** Of each span of time a starved process runs the first part and stands still for the rest, in ms. */

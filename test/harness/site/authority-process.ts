@@ -1,8 +1,8 @@
-import { type CutProxy, startCutProxy } from "../../../demo/cut-proxy.js";
-import { ROOT } from "../../support/child.js";
-import { freePort } from "../../support/free-port.js";
-import { parseSeries } from "../../support/prometheus.js";
-import { startReplica } from "../../support/replica.js";
+import { ROOT } from "../../../fixtures/child.js";
+import { type CutProxy, startCutProxy } from "../../../fixtures/cut-proxy.js";
+import { freePort } from "../../../fixtures/free-port.js";
+import { parseSeries } from "../../../fixtures/prometheus.js";
+import { startReplica } from "../../../fixtures/replica.js";
 import { SiteProcess } from "./site-process.js";
 import type { WallClock } from "./wall-clock.js";
 

@@ -1,5 +1,5 @@
-import { type CutProxy, startCutProxy } from "../../../demo/cut-proxy.js";
-import { startChild } from "../../support/child.js";
+import { startChild } from "../../../fixtures/child.js";
+import { type CutProxy, startCutProxy } from "../../../fixtures/cut-proxy.js";
 import type { ListenerOptions } from "../traffic/messages.js";
 import { SiteProcess } from "./site-process.js";
 import type { WallClock } from "./wall-clock.js";

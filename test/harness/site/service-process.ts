@@ -1,5 +1,5 @@
-import type { CutProxy } from "../../../demo/cut-proxy.js";
-import { startChild } from "../../support/child.js";
+import { startChild } from "../../../fixtures/child.js";
+import type { CutProxy } from "../../../fixtures/cut-proxy.js";
 import type { Report, ServiceNews, ServiceOptions, Shared, Success } from "../traffic/messages.js";
 import { SiteProcess } from "./site-process.js";
 import type { WallClock } from "./wall-clock.js";

@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Child } from "../../support/child.js";
+import type { Child } from "../../../fixtures/child.js";
 import type { Order } from "../traffic/messages.js";
 import type { WallClock } from "./wall-clock.js";
 

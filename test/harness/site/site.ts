@@ -1,9 +1,9 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 
-import { type CutProxy, startCutProxy } from "../../../demo/cut-proxy.js";
-import { RedisTrio } from "../../support/redis-trio.js";
-import { freshNamespace } from "../../support/replica.js";
+import { type CutProxy, startCutProxy } from "../../../fixtures/cut-proxy.js";
+import { RedisTrio } from "../../../fixtures/redis-trio.js";
+import { freshNamespace } from "../../../fixtures/replica.js";
 import { AuthorityProcess } from "./authority-process.js";
 import { ListenerProcess } from "./listener-process.js";
 import { ServiceProcess } from "./service-process.js";

@@ -1,6 +1,6 @@
 import type { Revocation, SessionClient, SubjectRevocation } from "@coatcheck/client";
 
-import { pick } from "../../support/seeded-random.js";
+import { pick } from "../../../fixtures/seeded-random.js";
 import type { Operation, Returned, Sent } from "../history.js";
 import type { Issued } from "./messages.js";
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { machineNowMs } from "#server/base/machine-clock.js";
 import { createSessionClient } from "@coatcheck/client";
 
-import { seededRandom } from "../../support/seeded-random.js";
+import { seededRandom } from "../../../fixtures/seeded-random.js";
 import { HistoryWriter } from "../history.js";
 import { Caller } from "./caller.js";
 import type { ServiceNews, ServiceOptions, Order, Success } from "./messages.js";

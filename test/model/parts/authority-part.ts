@@ -18,7 +18,7 @@ import {
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
 
-import { ManualClock } from "../../support/manual-clock.js";
+import { ManualClock } from "../../../fixtures/manual-clock.js";
 import { StrictReader } from "../../unit/server/watch/strict-reader.js";
 import { describeState } from "./describe-state.js";
 import {

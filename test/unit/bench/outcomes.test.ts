@@ -11,7 +11,7 @@ import {
 } from "../../../bench/ghz/outcomes.js";
 import { closedLoop } from "../../../bench/load/closed-loop.js";
 import { validateRequests } from "../../../bench/load/requests.js";
-import { ROOT } from "../../support/child.js";
+import { ROOT } from "../../../fixtures/child.js";
 
 function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () => void {
   return () => {
@@ -71,7 +71,7 @@ describe("the outcome check of a load", () => {
   it("tells right tokens, malformed ones and failed calls apart on a real authority", async () => {
     const authority = await createAuthority({
       listen: { host: "127.0.0.1", port: 0 },
-      configurationPath: `${ROOT}test/support/patient.yaml`,
+      configurationPath: `${ROOT}fixtures/patient.yaml`,
     });
     const connection = connect({ target: authority.address });
     onTestFinished(async () => {

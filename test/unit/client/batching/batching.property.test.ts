@@ -7,8 +7,8 @@ import type { BatchReply, ValidateCall } from "#client/base/validate-call.js";
 import type { Validation } from "#client/validating/validation.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../support/manual-clock.js";
-import { pick, seededRandom } from "../../../support/seeded-random.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
+import { pick, seededRandom } from "../../../../fixtures/seeded-random.js";
 import { tokenIn, yesTo } from "../support/batching-bench.js";
 import { createBench } from "../support/client-bench.js";
 import { failed, FakeTransport } from "../support/fake-transport.js";

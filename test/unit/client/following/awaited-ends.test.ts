@@ -1,7 +1,7 @@
 import { AwaitedEnds } from "#client/following/awaited-ends.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 import { createBench, yes } from "../support/client-bench.js";
 import { failed } from "../support/fake-transport.js";
 import { createCache, reply, session } from "../support/fixtures.js";

@@ -3,7 +3,7 @@ import { FailureReport } from "#client/freshness/failure-report.js";
 import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 import { emptySync, everywhere, failed, FakeTransport } from "../support/fake-transport.js";
 
 function createReport() {

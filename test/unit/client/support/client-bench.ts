@@ -7,7 +7,7 @@ import { createSessionClient, type SessionClient } from "#client/session-client.
 import type { ValidateOptions } from "#client/validating/validate-options.js";
 import type { Validation } from "#client/validating/validation.js";
 
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 import { FakeTransport } from "./fake-transport.js";
 import { reply, rev, revoked, session } from "./fixtures.js";
 

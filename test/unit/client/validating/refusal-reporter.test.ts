@@ -2,7 +2,7 @@ import { RefusalReporter } from "#client/validating/refusal-reporter.js";
 import { createValidationCounters } from "#client/validating/validation-counters.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 import { failed, FakeTransport } from "../support/fake-transport.js";
 
 const FLUSH_MS = 5_000;

@@ -1,7 +1,7 @@
 import { StateReport, type ToldState } from "#server/base/state-report.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 
 describe("a state that is told", () => {
   let clock: ManualClock;

@@ -9,7 +9,7 @@ import { runOperator } from "#server/cli/operator/program.js";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { TestCa } from "../../../support/certificates.js";
+import { TestCa } from "../../../../fixtures/certificates.js";
 
 let stdout = "";
 let stderr = "";

@@ -2,7 +2,7 @@ import type { SettleResult } from "#server/store/commands/settle-sessions.js";
 import { Settler } from "#server/store/settler.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 
 const INTERVAL_MS = 1_000;
 const STEP_MS = 2;

@@ -1,7 +1,7 @@
 import { HeldBytes } from "#server/transport/held-bytes.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 
 const LIMITS = {
   transferWaitMaxMs: 5000,

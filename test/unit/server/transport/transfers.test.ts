@@ -13,8 +13,8 @@ import { HeldBytes } from "#server/transport/held-bytes.js";
 import { Transfer, transferOf } from "#server/transport/transfers.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../support/eventually.js";
-import { ManualClock } from "../../../support/manual-clock.js";
+import { eventually } from "../../../../fixtures/eventually.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 
 const MIB = 1024 * 1024;
 const CALL_BYTES = 16 * 1024;

@@ -8,7 +8,7 @@ import { createTenantFilter } from "#server/watch/tail/tenant-filter.js";
 import { resolveWatchOptions, type WatchOptions } from "#server/watch/tail/watch-options.js";
 import { type RevocationEvent, WatchRevocationsResponse } from "@coatcheck/proto";
 
-import { ManualClock } from "../../../support/manual-clock.js";
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
 import { ScriptedLog } from "./scripted-log.js";
 
 /** L in these tests, in ms. */

@@ -7,7 +7,7 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../support/manual-clock.js";
+import { ManualClock } from "../../../../../fixtures/manual-clock.js";
 
 const REFUSAL = new RpcError("CALLER_NOT_ALLOWED", "no");
 const CALL = {

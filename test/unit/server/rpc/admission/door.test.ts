@@ -9,7 +9,7 @@ import { SessionServiceService } from "@coatcheck/proto";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { hashOfKey, newServiceKey } from "../../../../support/callers.js";
+import { hashOfKey, newServiceKey } from "../../../../../fixtures/callers.js";
 
 const { path } = SessionServiceService.createSession;
 const KEY = newServiceKey();

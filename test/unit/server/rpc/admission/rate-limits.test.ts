@@ -5,7 +5,7 @@ import { RateLimits, type RateLimitSettings } from "#server/rpc/admission/rate-l
 import { RpcError } from "#server/rpc/wire/status.js";
 import { describe, expect, it } from "vitest";
 
-import { heapBytes } from "../../../../support/heap-bytes.js";
+import { heapBytes } from "../../../../../fixtures/heap-bytes.js";
 
 // So long that no test sees its end.
 const WINDOW_MS = 3_600_000;

@@ -6,7 +6,7 @@ import { Metadata } from "@grpc/grpc-js";
 import { SpanStatusCode } from "@opentelemetry/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../support/manual-clock.js";
+import { ManualClock } from "../../../../../fixtures/manual-clock.js";
 import { traceService } from "../../../../support/service-traces.js";
 
 const TRACE_ID = "ab".repeat(16);

@@ -1,8 +1,8 @@
 import { Health } from "#server/rpc/probes/health.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
+import { ManualClock } from "../../../../../fixtures/manual-clock.js";
 import { CollectedLog } from "../../../../support/collected-log.js";
-import { ManualClock } from "../../../../support/manual-clock.js";
 
 describe("readiness in the log", () => {
   let clock: ManualClock;

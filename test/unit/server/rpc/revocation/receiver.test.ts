@@ -4,7 +4,7 @@ import type { PositionedRequest } from "#server/rpc/rules/revocation-rules.js";
 import { RpcError } from "#server/rpc/wire/status.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../support/manual-clock.js";
+import { ManualClock } from "../../../../../fixtures/manual-clock.js";
 
 const NOW_MS = 1_763_000_000_000;
 const HOUR_US = 3_600_000_000n;

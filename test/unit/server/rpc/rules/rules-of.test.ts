@@ -2,7 +2,7 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "../../../../support/child.js";
+import { ROOT } from "../../../../../fixtures/child.js";
 import { SnippetPackage } from "../../../../support/snippets.js";
 
 /*

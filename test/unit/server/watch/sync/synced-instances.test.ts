@@ -2,7 +2,7 @@ import { instanceKey } from "#server/watch/stream/watcher-state.js";
 import { type SyncReport, SyncedInstances } from "#server/watch/sync/synced-instances.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../support/manual-clock.js";
+import { ManualClock } from "../../../../../fixtures/manual-clock.js";
 
 let clock: ManualClock;
 let streaming: Set<string>;

@@ -3,7 +3,7 @@ import type { PullResult, RevocationLog } from "#server/store/revocation-log.js"
 import { IncidentBoard } from "#server/watch/tail/incident-board.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../support/manual-clock.js";
+import { ManualClock } from "../../../../../fixtures/manual-clock.js";
 
 const MODE: IncidentMode = {
   maxStalenessMs: 1_000,

@@ -4,7 +4,7 @@ import { createKeySpace } from "#server/store/redis/link/keys.js";
 import { PartitionKnowledge } from "#server/store/redis/link/partition-knowledge.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../support/manual-clock.js";
+import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
 
 const PARTITION = 3;
 const START_MS = 1_800_000_000_000;

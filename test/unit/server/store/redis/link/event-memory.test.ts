@@ -2,7 +2,7 @@ import type { RevocationEvent } from "#server/session/event.js";
 import { EventMemory } from "#server/store/redis/link/event-memory.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../support/manual-clock.js";
+import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
 
 const PARTITION = 5;
 const KEPT_MS = 300_000;

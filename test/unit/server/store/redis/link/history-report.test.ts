@@ -1,8 +1,8 @@
 import { HistoryReport } from "#server/store/redis/link/history-report.js";
 import { describe, expect, it } from "vitest";
 
+import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
 import { CollectedLog } from "../../../../../support/collected-log.js";
-import { ManualClock } from "../../../../../support/manual-clock.js";
 
 describe("what an operator is told of the log's history", () => {
   it("is one line for all partitions that found the same", () => {

@@ -1,8 +1,8 @@
 import { type LineState, LinkState } from "#server/store/redis/link/link-state.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
+import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
 import { CollectedLog } from "../../../../../support/collected-log.js";
-import { ManualClock } from "../../../../../support/manual-clock.js";
 
 const PULL = "pull_revocations";
 

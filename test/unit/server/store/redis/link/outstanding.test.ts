@@ -1,7 +1,7 @@
 import { Outstanding } from "#server/store/redis/link/outstanding.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../support/manual-clock.js";
+import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
 
 const CALL = { queue: 0, weight: 1 };
 
