@@ -1,105 +1,105 @@
+import { readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
+import { dirname } from "node:path";
 
-import { defineConfig, type TestProjectConfiguration } from "vitest/config";
+import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
+import { parseCLI } from "vitest/node";
 
 import { openShipped } from "./model/parts/open-shipped.js";
-import { RunTime } from "./support/run-time.js";
 
-/**
- * One project per kind of test. The folder names it.
- *
- * The files of a project share their modules, which saves loading them for each. So no test
- * leaves a module or the process changed.
- */
-function project(name: string, include: string[]): TestProjectConfiguration {
-  return { extends: true, test: { name, include, isolate: false } };
-}
+// Each folder of test/ is a project of the same name; the files at the top are the project "tidy".
+// The lists below hold path prefixes.
 
-/** A project whose tests may `inject("redisUrl")`. Only these make the run look for a Redis. */
-function redisProject(
-  name: string,
-  include: string[],
-  provide = { storeSteps: 2_000 },
-): TestProjectConfiguration {
-  const globalSetup = ["support/redis-global-setup.ts"];
-  return { extends: true, test: { name, include, globalSetup, provide } };
-}
+/** Suites that spend their time on processes, failovers and real timeouts. */
+const SLOW = ["fault/"];
 
-/** The model, which looks into shipped objects. */
-function modelProject(isModelDeep: boolean): TestProjectConfiguration {
-  return {
-    extends: true,
-    plugins: [openShipped()],
-    test: { name: "model", include: ["model/**/*.test.ts"], provide: { isModelDeep } },
-  };
-}
+/** Suites that need more than Node and Redis: Chromium, Python, grpcurl, proxies. */
+const EXTERNAL = ["examples/", "foreign/", "proxies/"];
 
-const PROJECTS = [
-  project("unit", ["unit/**/*.test.ts"]),
-  project("protocol", ["protocol/**/*.test.ts"]),
-  modelProject(false),
-  redisProject("contract", ["contract/**/*.test.ts"]),
-  project("rpc", ["rpc/**/*.test.ts"]),
-  project("edge", ["edge/**/*.test.ts"]),
-  project("web", ["web/**/*.test.ts"]),
-  redisProject("redis", ["redis/**/*.test.ts"]),
-  redisProject("fault", ["fault/**/*.test.ts"]),
-  project("tidy", ["*.test.ts"]),
-];
-
-/** The tests of a minute, without Redis and without the programs that documents show. */
-const QUICK_PROJECTS = [
-  project("unit", ["unit/**/*.test.ts"]),
-  project("protocol", ["protocol/**/*.test.ts"]),
-  modelProject(false),
-  project("tidy", ["!(readme).test.ts"]),
-];
-
-/** The same sequences in both stores, at length. */
-const STORES_PROJECTS = [
-  redisProject("contract", ["contract/sequences.test.ts"], { storeSteps: 100_000 }),
-];
-
-/** Clients in other languages. They need Python and grpcurl, which `npm test` may not ask for. */
-const FOREIGN_PROJECTS = [redisProject("foreign", ["foreign/**/*.test.ts"])];
-
-/** The edge behind real proxies, which are installed first. */
-const PROXIES_PROJECT: TestProjectConfiguration = {
-  extends: true,
-  test: {
-    name: "proxies",
-    include: ["proxies/**/*.test.ts"],
-    globalSetup: ["proxies/global-setup.ts"],
-  },
+/** The files of `npm run test:<mode>`. */
+const MODES: Readonly<Record<string, readonly string[]>> = {
+  quick: ["unit/", "protocol/", "model/", "documents", "labels", "layout", "manifests", "tidy"],
+  slow: SLOW,
+  example: ["examples/"],
+  foreign: ["foreign/"],
+  proxies: ["proxies/"],
+  stores: ["contract/sequences"],
+  model: ["model/"],
 };
 
-/** The projects of the runs that have a mode. */
-const PROJECTS_OF: Readonly<Record<string, TestProjectConfiguration[]>> = {
-  quick: QUICK_PROJECTS,
-  // It needs Chromium, which `npm test` may not ask for.
-  example: [project("example", ["examples/**/*.test.ts"])],
-  foreign: FOREIGN_PROJECTS,
-  proxies: [PROXIES_PROJECT],
-  stores: STORES_PROJECTS,
-  model: [modelProject(true)],
+/** The tests of a project with this set-up may `inject("redisUrl")`. */
+const REDIS = "support/redis-global-setup.ts";
+
+const GLOBAL_SETUP: Readonly<Record<string, string>> = {
+  contract: REDIS,
+  redis: REDIS,
+  fault: REDIS,
+  foreign: REDIS,
+  proxies: "proxies/global-setup.ts",
 };
+
+function testFiles(mode: string): string[] {
+  const all = readdirSync(import.meta.dirname, { recursive: true, encoding: "utf8" }).filter(
+    (path) => path.endsWith(".test.ts"),
+  );
+  const included = MODES[mode];
+  if (included !== undefined) return all.filter((path) => isIn(included, path));
+
+  // `npm test` leaves out the slow suites, unless its arguments select tests.
+  const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], {
+    allowUnknownOptions: true,
+  });
+  const selects = filter.length > 0 || (options.project ?? options.testNamePattern) !== undefined;
+  return all.filter((path) => !isIn(EXTERNAL, path) && (selects || !isIn(SLOW, path)));
+}
+
+function isIn(prefixes: readonly string[], path: string): boolean {
+  return prefixes.some((prefix) => path.startsWith(prefix));
+}
+
+function projectOf(path: string): string {
+  return path.includes("/") ? path.slice(0, path.indexOf("/")) : "tidy";
+}
+
+function projects(mode: string): TestProjectInlineConfiguration[] {
+  const files = testFiles(mode);
+  return [...new Set(files.map(projectOf))].map((name) => ({
+    root: import.meta.dirname,
+    cacheDir: "../node_modules/.vite",
+    // Workspaces resolve to each other's sources; the others are Vite's defaults but for "module",
+    // which is for bundlers and names files that Node cannot load. Only `ssr` reaches modules that
+    // run in Node: `resolve.conditions` does not.
+    ssr: { resolve: { conditions: ["@coatcheck/source", "node", "development|production"] } },
+    plugins: name === "model" ? [openShipped()] : [],
+    test: {
+      name,
+      include: files.filter((path) => projectOf(path) === name),
+      globalSetup: GLOBAL_SETUP[name] ?? [],
+      setupFiles: ["support/property-setup.ts"],
+      provide: { isModelDeep: mode === "model", storeSteps: mode === "stores" ? 100_000 : 2_000 },
+      // The files of a project share their modules, which saves loading them for each file. So a
+      // test must leave modules and the process unchanged.
+      isolate: false,
+      // Far above what any test takes, so that a busy machine does not fail it.
+      testTimeout: 120_000,
+      hookTimeout: 120_000,
+    },
+  }));
+}
 
 export default defineConfig(({ mode }) => ({
   root: import.meta.dirname,
   cacheDir: "../node_modules/.vite",
-  // Workspaces resolve to each other's sources; the others are Vite's defaults but for "module",
-  // which is for bundlers and names files that Node cannot load. Only `ssr` reaches modules that
-  // run in Node: `resolve.conditions` does not.
-  ssr: {
-    resolve: { conditions: ["@coatcheck/source", "node", "development|production"] },
-  },
-  // Far above what any test takes: on a busy machine a test may be slow, but not red for it.
   test: {
-    testTimeout: 120_000,
-    hookTimeout: 120_000,
+    globalSetup: ["support/global-setup.ts"],
     // The default leaves a core to Vitest itself, but most tests wait for processes of their own.
     maxWorkers: availableParallelism() + 1,
-    reporters: ["default", new RunTime(PROJECTS.length)],
-    projects: PROJECTS_OF[mode] ?? PROJECTS,
+    projects: projects(mode),
+    coverage: {
+      allowExternal: true,
+      include: [`${dirname(import.meta.dirname)}/{client,server}/src/**/*.ts`],
+      reportsDirectory: "../coverage",
+      reporter: ["text-summary", "html", "lcovonly"],
+    },
   },
 }));

@@ -7,6 +7,7 @@ import { createMemoryHarness } from "../support/memory-harness.js";
 import { SequenceRun, SessionNames } from "./sequences/sequence-run.js";
 import { sequenceOf, type Step } from "./sequences/step.js";
 import { PARTITION, START_MS } from "./world.js";
+import { SEED } from "../../fixtures/seed.js";
 
 // Facts say what both stores do where somebody thought of it. Random sequences find where they
 // differ. `npm run test:stores` takes 100,000 steps, `npm test` a slice of them.
@@ -50,7 +51,7 @@ describe("both stores", () => {
     // Sequences are of any length, so their number is known at the end alone.
     while (taken < wanted) {
       const numRuns = Math.ceil((wanted - taken) / STEPS_PER_SEQUENCE);
-      await fc.assert(property, { numRuns, endOnFailure: true });
+      await fc.assert(property, { seed: SEED + taken, numRuns, endOnFailure: true });
     }
 
     process.stdout.write(`both stores gave the same answers to ${taken} operations\n`);

@@ -49,7 +49,7 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
   const metrics = `127.0.0.1:${String(await freePort())}`;
   const replica = await stage.startReplica({
     env: { COATCHECK_METRICS_LISTEN: metrics },
-    nodeArgs: ["--import=./test/support/memory-on-signal.ts"],
+    nodeArgs: ["--import=tsx", "--import=./test/support/memory-on-signal.ts"],
   });
   const request = await prepareBacklog(replica);
   const sleepers = {

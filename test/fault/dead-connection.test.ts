@@ -74,13 +74,7 @@ describe("a network that heals and resets nothing", () => {
     const { token } = await issuer.create({ subject: "ada" });
     await warm(service, token.reveal());
 
-    // A machine with other work may be slow once, and is not every time.
-    const recoveriesMs: number[] = [];
-    while (!recoveriesMs.some((ms) => ms < RECOVERY_MS) && recoveriesMs.length < 3) {
-      recoveriesMs.push(await recoverFromBlackhole(token.reveal()));
-    }
-
-    expect(Math.min(...recoveriesMs)).toBeLessThan(RECOVERY_MS);
+    expect(await recoverFromBlackhole(token.reveal())).toBeLessThan(RECOVERY_MS);
   });
 });
 

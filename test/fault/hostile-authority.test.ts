@@ -8,6 +8,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { freshNamespace } from "../../fixtures/replica.js";
 import { createService, say } from "../../fixtures/services.js";
 import { GarblingProxy } from "../support/garbling-proxy.js";
+import { SEED } from "../../fixtures/seed.js";
 
 /*
  * J-33: an authority whose replies are garbled. A service has to believe what can be read of them, but
@@ -20,7 +21,6 @@ const L_MS = 1_000;
 const PATIENCE_MS = 10_000;
 const ROUNDS = 300;
 const ENTRIES_MAX = 20;
-const SEED = Number(process.env["COATCHECK_TEST_SEED"] ?? Date.now() % 2 ** 31);
 
 let authority: Authority;
 let proxy: GarblingProxy;

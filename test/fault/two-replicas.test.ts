@@ -35,7 +35,7 @@ describe.each([
         createStore: (options) =>
           createRedisStore({
             dangerousRedis: true,
-            ...options,
+            ...options, commandTimeoutMs: 10_000,
             url: inject("redisUrl"),
             clock: systemClock,
             namespace,
@@ -46,8 +46,8 @@ describe.each([
     [a, b] = await Promise.all([start(), start()]);
     streamToB = await startCutProxy({ targetPort: b.port });
     if (streamBlocked) streamToB.cut();
-    issuer = createService(a.address);
-    service = createService(b.address, { watchTarget: streamToB.address });
+    issuer = createService(a.address, { deadlineMs: 10_000 });
+    service = createService(b.address, { watchTarget: streamToB.address, deadlineMs: 10_000 });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
   });
 

@@ -20,6 +20,7 @@ describe("the grpcurl call of the banner", () => {
     { schema: "reflection", reflection: "1" },
   ])("creates a session, with $schema", async ({ reflection }) => {
     const authority = startChild("server/src/main.ts", {
+      fromSource: true,
       env: {
         COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`,
         COATCHECK_REFLECTION: reflection,

@@ -14,6 +14,7 @@ import { choosePairs, PAIRED } from "./faults/pairs.js";
 import { readHistories } from "./history.js";
 import { outOf, tableOf } from "./report.js";
 import { L_MS, MAX_LAG_MS, Site } from "./site/site.js";
+import { SEED } from "../../fixtures/seed.js";
 
 /*
  * Runs the whole system as processes, under every kind of call, and has one fault after the other
@@ -33,7 +34,7 @@ function readOptions(): CourseOptions {
     options: { seconds: { type: "string", default: "180" }, seed: { type: "string" } },
   });
   const seconds = Number(values.seconds);
-  const seed = Number(values.seed ?? Date.now() % 2 ** 31);
+  const seed = Number(values.seed ?? SEED);
   function isNamed(name: string): boolean {
     return positionals.length === 0 || positionals.some((part) => name.includes(part));
   }

@@ -133,7 +133,7 @@ class Ground {
         ...env,
         PLANTED: planted === undefined ? undefined : withDigest(planted),
       },
-      nodeArgs: planted === undefined ? [] : ["--import=./test/leaks/plant.ts"],
+      nodeArgs: planted === undefined ? [] : ["--import=tsx", "--import=./test/leaks/plant.ts"],
     });
     await this.#authority.waitForLine(/listens on/);
     this.#api = new SessionApi(address);

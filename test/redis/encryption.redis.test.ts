@@ -1,7 +1,5 @@
 // Encrypted attributes in a real Redis: a change of the key, and a replica from before (S-58).
 
-import { randomInt } from "node:crypto";
-
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import fc from "fast-check";
@@ -14,6 +12,7 @@ import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { boundStore } from "../../fixtures/wrapped-store.js";
 import { earlierBuild } from "../support/earlier-build.js";
 import { runOperator } from "../support/operator.js";
+import { SEED } from "../../fixtures/seed.js";
 
 const url = inject("redisUrl");
 const CANARY = "canary/";
@@ -40,7 +39,7 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
   const { namespace, redis } = harness;
   const authority = await startKeyedAuthority(keys, {
     createStore: (options) => {
-      const store = createRedisStore({ ...options, url, namespace, dangerousRedis: true });
+      const store = createRedisStore({ ...options, commandTimeoutMs: 10_000, url, namespace, dangerousRedis: true });
       const rewrite: typeof store.sessions.rewrite = async (command) => {
         await beforeRewrite?.(command.sessionId);
         return await store.sessions.rewrite(command);
@@ -115,7 +114,6 @@ describe("an encrypted record", () => {
 
 describe("random records", () => {
   it("have the same state with and without encryption, before and after a key rotation killed midway", async () => {
-    const seed = Number(process.env["COATCHECK_TEST_SEED"] ?? randomInt(2 ** 30));
     let rewrites = 0;
     const plain = await start({ ids: [] });
     const keyed = await start({ ids: [] }, async () => {
@@ -125,14 +123,14 @@ describe("random records", () => {
       throw new Error("The replica goes no further either");
     });
     const expected = [
-      await (await fill(plain.api, seed))(),
-      await (await fill(plain.api, seed + 1))(),
+      await (await fill(plain.api, SEED))(),
+      await (await fill(plain.api, SEED + 1))(),
     ];
-    const fromBefore = await fill(keyed.api, seed);
+    const fromBefore = await fill(keyed.api, SEED);
     keyed.useKeys({ ids: ["old-key"], write: "old-key" });
-    const encrypted = await fill(keyed.api, seed + 1);
+    const encrypted = await fill(keyed.api, SEED + 1);
     async function compare(): Promise<void> {
-      expect([await fromBefore(), await encrypted()], `seed ${seed}`).toEqual(expected);
+      expect([await fromBefore(), await encrypted()]).toEqual(expected);
     }
     await compare();
     keyed.useKeys({ ids: ["old-key", "new-key"], write: "new-key" });

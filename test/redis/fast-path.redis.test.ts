@@ -154,7 +154,7 @@ describe("the fast path of a validation", () => {
   it("answers and writes what the other path does, on random records", async () => {
     let taken = 0;
     // A fixed seed: each mutant of the fast path has to meet its case in every run.
-    for (const drawn of fc.sample(cases, { numRuns: 3_000, seed: 1, unbiased: true })) {
+    for (const drawn of fc.sample(cases, { numRuns: 3_000, unbiased: true })) {
       const [fast, slow, { reply }] = await Promise.all([
         run(whole, drawn),
         run(whole, drawn, '{"1":{}}'),
@@ -178,7 +178,7 @@ describe("the fast path of a validation", () => {
     }));
     const taken = new Set<string>();
 
-    for (const drawn of fc.sample(cases, { numRuns: 50, seed: 1 })) {
+    for (const drawn of fc.sample(cases, { numRuns: 50 })) {
       const first = { ...drawn.sessions[0], subject: "alice" } as const;
       for (const subject of ["alice", "bob"] as const) {
         const both: Case["sessions"] = [first, { ...first, subject }];
@@ -197,7 +197,7 @@ describe("the fast path of a validation", () => {
 
   it("goes by the clock of Redis where no later time is known", async () => {
     const before = Number((await redis.time())[0]) * 1_000;
-    const drawn = fc.sample(cases, { numRuns: 50, seed: 1 });
+    const drawn = fc.sample(cases, { numRuns: 50 });
 
     const runs = await Promise.all(drawn.map((each) => run(alone, { ...each, times: [0, 0] })));
 

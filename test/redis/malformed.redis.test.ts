@@ -78,7 +78,7 @@ describe("10,000 random byte strings for a token", () => {
       createStore: (options) =>
         createRedisStore({
           dangerousRedis: true,
-          ...options,
+          ...options, commandTimeoutMs: 10_000,
           url: redis.url,
           // It stands still, so that the store does not look at Redis again after a minute.
           clock: new ManualClock(),

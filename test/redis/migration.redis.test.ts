@@ -2,15 +2,16 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { inject } from "vitest";
 
 import { freshNamespace } from "../../fixtures/replica.js";
-import { storeUnderTest } from "../../fixtures/wrapped-store.js";
+import { useStore } from "./use-store.js";
 
 // These tests put the time of their store ahead, so they share it with no others.
-storeUnderTest.create = (options) =>
+useStore((options) =>
   createRedisStore({
-    ...options,
+    ...options, commandTimeoutMs: 10_000,
     dangerousRedis: true,
     url: inject("redisUrl"),
     namespace: freshNamespace(),
-  });
+  }),
+);
 
 await import("../rpc/migration.test.js");

@@ -5,17 +5,18 @@ import { randomUUID } from "node:crypto";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { inject } from "vitest";
 
-import { storeUnderTest } from "../../fixtures/wrapped-store.js";
+import { useStore } from "./use-store.js";
 
 const url = inject("redisUrl");
 // Each authority has data of its own: an audit trail is of a whole deployment.
-storeUnderTest.create = (options) =>
+useStore((options) =>
   createRedisStore({
     dangerousRedis: true,
-    ...options,
+    ...options, commandTimeoutMs: 10_000,
     url,
     namespace: `op-${randomUUID().slice(0, 8)}:`,
-  });
+  }),
+);
 
 await import("../rpc/admin.test.js");
 await import("../rpc/audit.test.js");

@@ -34,6 +34,7 @@ afterAll(() => {
 
 async function start(env: Record<string, string>): Promise<Child> {
   const child = startChild("server/src/main.ts", {
+    fromSource: true,
     env: { COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`, ...env },
   });
   running.push(child);

@@ -12,17 +12,18 @@ import { eventually } from "../../fixtures/eventually.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { startRedisServer } from "../../fixtures/redis-server.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
-import { storeUnderTest } from "../../fixtures/wrapped-store.js";
+import { useStore } from "./use-store.js";
 
 // The handlers' tests say nothing about a store, so they hold with Redis as well. Each file's
 // authorities share a namespace of their own.
 const url = inject("redisUrl");
 const namespace = `rpc-${randomUUID().slice(0, 8)}:`;
-storeUnderTest.create = (options) =>
+useStore((options) =>
   createRedisStore({
     ...{ ...options, url, namespace },
     ...{ dangerousRedis: true, commandTimeoutMs: 10_000 },
-  });
+  }),
+);
 
 await import("../rpc/create-session.test.js");
 await import("../rpc/validate-session.test.js");
@@ -44,7 +45,7 @@ describe("an authority whose Redis had a clock that was an hour ahead (R6)", () 
     const own = `${namespace}ahead:`;
     const authority = await createAuthority({
       createStore: (options) =>
-        createRedisStore({ dangerousRedis: true, ...options, url, namespace: own }),
+        createRedisStore({ dangerousRedis: true, ...options, url, namespace: own, commandTimeoutMs: 10_000 }),
     });
     const api = new SessionApi(authority.address);
     const client = new Redis(url);
@@ -101,7 +102,7 @@ describe("an authority whose Redis is away", () => {
         createRedisStore({
           dangerousRedis: true,
           ...options,
-          url: `redis://127.0.0.1:${redis.port}`,
+          url: `redis://127.0.0.1:${redis.port}`, commandTimeoutMs: 10_000,
         }),
     });
     const api = new SessionApi(authority.address);

@@ -375,8 +375,8 @@ describe("the configuration of a process", () => {
       env: { COATCHECK_LISTEN: `127.0.0.1:${await freePort()}` },
     });
     closing.push(() => open.kill().then(() => undefined));
-    await open.waitForLine(/npm start/);
-    await child.waitForLine(/npm start/);
+    await open.waitForLine(/coatcheck serve/);
+    await child.waitForLine(/coatcheck serve/);
 
     expect(child.stdout).toContain("Only configured callers are served");
     expect(open.stdout).toContain(

@@ -84,7 +84,7 @@ describe("a Service of Kubernetes that is called coatcheck", () => {
       COATCHECK_PORT_7443_TCP_ADDR: "10.3.104.46",
     };
     const child = startChild("server/src/main.ts", { env });
-    await child.waitForLine(/npm start/);
+    await child.waitForLine(/coatcheck serve/);
 
     // It asks where the authority listens: no argument names the port.
     const check = startChild("server/src/cli/health.ts", { env });

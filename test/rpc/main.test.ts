@@ -12,7 +12,7 @@ const MAIN = "server/src/main.ts";
 const running: Child[] = [];
 
 function start(env: Record<string, string>): Child {
-  const child = startChild(MAIN, { env });
+  const child = startChild(MAIN, { env, fromSource: true });
   running.push(child);
   return child;
 }

@@ -5,6 +5,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { pick, seededRandom } from "../../fixtures/seeded-random.js";
 import { StrictReader } from "../unit/server/watch/strict-reader.js";
 import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
+import { SEED } from "../../fixtures/seed.js";
 
 let server: WatchAuthority;
 let deploymentId: string;
@@ -219,7 +220,7 @@ describe("SyncRevocations", () => {
 
 describe("any request", () => {
   it("survives 10,000 random requests in bytes, and serves afterwards (R9)", async () => {
-    const random = seededRandom(20_261_121);
+    const random = seededRandom(SEED);
     const definition = {
       path: "/coatcheck.v1.RevocationService/SyncRevocations",
       requestStream: false as const,
@@ -261,7 +262,7 @@ describe("any request", () => {
   });
 
   it("survives 10,000 random requests for a stream, and nothing has changed (R9)", async () => {
-    const random = seededRandom(7);
+    const random = seededRandom(SEED);
     await server.revoke(0);
     const start = await headOf(0);
     const { heads } = await server.sync();

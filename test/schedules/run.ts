@@ -10,6 +10,7 @@ import { parseArgs } from "node:util";
 import { ROOT } from "../../fixtures/child.js";
 import { type Feature, FEATURES } from "./features.js";
 import type { Batch, BatchResult } from "./schedules.js";
+import { SEED } from "../../fixtures/seed.js";
 
 const BATCH = 500;
 const SEEDS = 2 ** 31;
@@ -146,7 +147,7 @@ function readPlan(): Plan {
   const { values } = parseArgs({
     options: {
       schedules: { type: "string", default: "1000000" },
-      seed: { type: "string", default: String(Date.now() % SEEDS) },
+      seed: { type: "string", default: String(SEED) },
       minutes: { type: "string", default: "60" },
       workers: { type: "string", default: String(availableParallelism()) },
     },

@@ -65,8 +65,7 @@ function runTests(server: string, files: readonly string[]): VitestReport {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-servers-"));
   const report = join(folder, "report.json");
   const options = ["--project=contract", "--project=redis", "--maxWorkers=1"];
-  // A test that fails on a busy machine and then passes is told as retried, and is no failure.
-  const reporters = ["--retry=2", "--reporter=default", "--reporter=json"];
+  const reporters = ["--reporter=default", "--reporter=json"];
   const args = ["run", "--config=test/vitest.config.ts", ...options, ...reporters];
   try {
     const { status } = spawnSync(

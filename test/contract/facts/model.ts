@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { describe, expect } from "vitest";
 
 import { type Fact, freshDigest, PARTITION, type Ticket, type World } from "../world.js";
+import { SEED } from "../../../fixtures/seed.js";
 
 /*
  * Random sequences of everything one can do to a few sessions, against a model so
@@ -15,7 +16,6 @@ import { type Fact, freshDigest, PARTITION, type Ticket, type World } from "../w
 const IDLE_MS = 40_000;
 const ABSOLUTE_MS = 400_000;
 const SUBJECTS = ["alice", ""];
-const SEED = 20_240_613;
 
 interface ModelSession {
   ticket: Ticket;

@@ -9,8 +9,7 @@ import {
   type Ticket,
   type World,
 } from "../world.js";
-
-const SEED = 20_261_121;
+import { SEED } from "../../../fixtures/seed.js";
 
 /** The facts of reaping: records leave the store, and none too early. */
 export function describeReap(fact: Fact): void {

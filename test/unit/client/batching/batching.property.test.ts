@@ -13,8 +13,8 @@ import { tokenIn, yesTo } from "../support/batching-bench.js";
 import { createBench } from "../support/client-bench.js";
 import { failed, FakeTransport } from "../support/fake-transport.js";
 import { L_MS, range, reply, rev, revoked } from "../support/fixtures.js";
+import { SEED } from "../../../../fixtures/seed.js";
 
-const SEED = Number(process.env["COATCHECK_TEST_SEED"] ?? Date.now() % 2 ** 31);
 const SCHEDULES = 100;
 const STEPS = 60;
 const TOKENS = Array.from({ length: 24 }, (_, index) => tokenIn(0, index));

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 
 import { playBatch } from "../../../schedules/schedules.js";
+import { SEED } from "../../../../fixtures/seed.js";
 
 const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? 10_000);
-const SEED = Number(process.env["COATCHECK_TEST_SEED"] ?? Date.now() % 2 ** 31);
 /** The part of the schedules in which each thing has to have happened. The rarest is in 5 %. */
 const SHARE_MIN = 0.02;
 

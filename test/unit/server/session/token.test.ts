@@ -1,4 +1,4 @@
-import { createHash, createHmac, randomBytes, randomInt } from "node:crypto";
+import { createHash, createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
 
 import { keyDigest, subjectPartition } from "#server/session/partition.js";
@@ -14,6 +14,7 @@ import {
   randomSecret,
   tokenDigest,
 } from "#server/session/token.js";
+import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 interface Vectors {
@@ -98,8 +99,8 @@ describe("token", () => {
   });
 
   it("survives 10,000 random byte strings", () => {
-    for (let round = 0; round < 10_000; round += 1) {
-      expect(parseToken(randomBytes(randomInt(120)).toString("latin1"))).toBeUndefined();
+    for (const bytes of fc.sample(fc.uint8Array({ maxLength: 120 }), 10_000)) {
+      expect(parseToken(Buffer.from(bytes).toString("latin1"))).toBeUndefined();
     }
   });
 
