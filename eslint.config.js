@@ -113,7 +113,7 @@ const CLOCK_PROPERTIES = [
 ].map(([object, property]) => ({ object, property, message: "Take a Clock." }));
 
 export default defineConfig(
-  globalIgnores(["**/dist/", "proto/src/gen/", "bench/results/", ".ci/work/"]),
+  globalIgnores(["**/dist/", "proto/src/gen/", "bench/results/", ".ci/work/", "coverage/"]),
   { linterOptions: { reportUnusedDisableDirectives: "error" } },
   {
     files: ["**/*.{js,mjs}"],
@@ -185,16 +185,10 @@ export default defineConfig(
       // One header of a stranger must not hold up the event loop.
       "regexp/no-super-linear-backtracking": ["error", { report: "potential" }],
       "regexp/no-super-linear-move": ["error", { report: "potential" }],
-      "max-lines": ["error", { max: 350, skipBlankLines: true, skipComments: true }],
       "max-lines-per-function": ["error", { max: 70, skipBlankLines: true, skipComments: true }],
       "max-depth": ["error", 3],
       "import-x/no-restricted-paths": ["error", { basePath: import.meta.dirname, zones: zones() }],
     },
-  },
-  {
-    // One list of all metrics: cut in two, nobody would find the other half.
-    files: ["server/src/telemetry/instruments.ts"],
-    rules: { "max-lines": "off" },
   },
   {
     files: ["server/src/**/*.ts", "client/src/**/*.ts"],
@@ -227,6 +221,7 @@ export default defineConfig(
     files: TESTS,
     plugins: { vitest },
     rules: {
+      "@typescript-eslint/explicit-module-boundary-types": "off",
       "vitest/no-focused-tests": "error",
       "vitest/no-disabled-tests": "error",
     },

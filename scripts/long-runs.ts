@@ -1,0 +1,61 @@
+// `npm run test:long [-- <part>…]`: the tests that are too long for CI, or whose result can change
+// without a commit. All parts use one fresh seed, unless COATCHECK_TEST_SEED is set.
+
+import { spawnSync } from "node:child_process";
+import { randomInt } from "node:crypto";
+
+import { ROOT } from "./run-tool.js";
+
+/** The shell command of each part, in the order of a full run. */
+const PARTS: ReadonlyMap<string, string> = new Map([
+  ["seeds", "npm test && npm run test:slow"],
+  ["node22", onNode("22.23.3")],
+  ["node24", onNode("24.21.0")],
+  ["servers", "npm run test:servers"],
+  ["versions", "npm run test:versions"],
+  ["packages", "npm run test:packages"],
+  ["leaks", "npm run test:leaks"],
+  ["bench", "npm run bench -- --quick"],
+  ["faults", "npm run faults -- --seconds 600"],
+  ["crowd", "npm run test:crowd"],
+  ["stores", "npm run test:stores"],
+  ["model", "npm run test:model"],
+  ["schedules", "npm run test:schedules"],
+  ["mutants", "npm run test:mutants"],
+]);
+
+process.exitCode = main(process.argv.slice(2));
+
+function main(names: readonly string[]): number {
+  const unknown = names.find((name) => !PARTS.has(name));
+  if (unknown !== undefined) {
+    if (unknown !== "--help") console.error(`Unknown part "${unknown}".`);
+    console.error(`Usage: npm run test:long -- [part…]\nParts: ${[...PARTS.keys()].join(", ")}`);
+    return unknown === "--help" ? 0 : 2;
+  }
+  const seed = process.env["COATCHECK_TEST_SEED"] ?? String(randomInt(1, 2 ** 31));
+  const env = { ...process.env, COATCHECK_TEST_SEED: seed };
+  const parts = [...PARTS].filter(([name]) => names.length === 0 || names.includes(name));
+  const failed: string[] = [];
+  for (const [name, command] of parts) {
+    console.log(`\n== ${name}, seed ${seed}`);
+    const { status } = spawnSync(command, { shell: true, cwd: ROOT, env, stdio: "inherit" });
+    if (status !== 0) failed.push(name);
+  }
+  console.log(`\n${parts.length - failed.length} passed, ${failed.length} failed`);
+  if (failed.length === 0) return 0;
+  console.log(`To reproduce: COATCHECK_TEST_SEED=${seed} npm run test:long -- ${failed.join(" ")}`);
+  return 1;
+}
+
+/** Installs that Node from the npm registry, and puts it first on the PATH of the tests. */
+function onNode(version: string): string {
+  const folder = `.ci/work/node-${version}`;
+  const binary = `node@npm:node-${process.platform}-${process.arch}@${version}`;
+  return [
+    `npm install --prefix ${folder} --no-audit --no-fund --ignore-scripts ${binary}`,
+    `export PATH="$PWD/${folder}/node_modules/node/bin:$PATH"`,
+    "node --version",
+    "npm test -- --project unit --project protocol --project rpc",
+  ].join(" && ");
+}
