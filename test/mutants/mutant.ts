@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { ROOT } from "../../fixtures/child.js";
@@ -31,4 +31,13 @@ export function loadMutants(): readonly Mutant[] {
   const twice = mutants.find(({ name }, at) => mutants.slice(0, at).some((m) => m.name === name));
   if (twice !== undefined) throw new Error(`Two mutants have the name "${twice.name}"`);
   return mutants;
+}
+
+/** Lists the reasons why a mutant cannot be applied to the working tree, or tested there. */
+export function problemsOf({ file, find, tests }: Mutant): string[] {
+  const missing = [file, ...tests].filter((path) => !existsSync(join(ROOT, path)));
+  const problems = missing.map((path) => `${path} does not exist`);
+  if (missing.includes(file)) return problems;
+  const count = readFileSync(join(ROOT, file), "utf8").split(find).length - 1;
+  return count === 1 ? problems : [...problems, `its text occurs ${count} times in ${file}`];
 }

@@ -6,7 +6,7 @@ import { parseArgs, styleText } from "node:util";
 import { ROOT } from "../../fixtures/child.js";
 import { acquireRedis } from "../support/acquire-redis.js";
 import { print } from "../support/print.js";
-import { loadMutants, type Mutant } from "./mutant.js";
+import { loadMutants, type Mutant, problemsOf } from "./mutant.js";
 import { runHarness } from "./run-harness.js";
 import { IMPATIENT_MS, type Run, runTests } from "./run-tests.js";
 import { copyTree, withMutant } from "./tree.js";
@@ -58,6 +58,8 @@ interface Selection {
   readonly minutes: number;
   /** True: the fault harness has to find them, those that say under which faults. */
   readonly byFaults: boolean;
+  /** True: list the mutants that no longer match the tree, and run no tests. */
+  readonly checkOnly: boolean;
 }
 
 function readSelection(): Selection {
@@ -68,6 +70,7 @@ function readSelection(): Selection {
       touched: { type: "string" },
       green: { type: "boolean", default: false },
       minutes: { type: "string", default: "Infinity" },
+      check: { type: "boolean", default: false },
       faults: { type: "boolean", default: false },
     },
   });
@@ -84,6 +87,7 @@ function readSelection(): Selection {
     green: values.green || values.faults,
     minutes,
     byFaults: values.faults,
+    checkOnly: values.check,
   };
 }
 
@@ -115,6 +119,7 @@ async function main(selection: Selection): Promise<number> {
     print(`No mutant has "${selection.only}" in its name and is of that part`);
     return 1;
   }
+  if (selection.checkOnly) return check(mutants);
   const tests = [...new Set(mutants.flatMap((mutant) => mutant.tests))].sort();
   const needsRedis = tests.some((file) => /^test\/(contract|redis|fault)\//.test(file));
   const redis = needsRedis && !selection.byFaults ? await acquireRedis() : undefined;
@@ -128,6 +133,14 @@ async function main(selection: Selection): Promise<number> {
     for (const tree of trees) rmSync(tree, { recursive: true, force: true });
     await redis?.release();
   }
+}
+
+/** Prints every mutant that no longer matches the tree. Returns the exit code. */
+function check(mutants: readonly Mutant[]): number {
+  const stale = mutants.filter((mutant) => problemsOf(mutant).length > 0);
+  for (const mutant of stale) print(`${mutant.name}: ${problemsOf(mutant).join("; ")}`);
+  print(`${mutants.length - stale.length} of ${mutants.length} mutants match the tree`);
+  return stale.length === 0 ? 0 : 1;
 }
 
 /** Runs the tests on the untouched tree: one that is red there says nothing of a mutant. */
