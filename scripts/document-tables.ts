@@ -27,7 +27,7 @@ import { type Instrument, INSTRUMENTS, prometheusName } from "#server/telemetry/
 import { CONNECTION_FAILURES, type ConnectionFailure } from "@coatcheck/proto";
 import { z } from "zod";
 
-import { readFixedLimits } from "./fixed-limits.js";
+import { FIXED_LIMITS } from "./fixed-limits.js";
 
 /** The things that a call is weighed by, where they are not items. */
 const WEIGHED: Readonly<Record<string, string>> = {
@@ -193,13 +193,13 @@ function limitsTable(): string {
 
 function fixedLimitsTable(): string {
   return table(
-    ["Bound", "Value", "What it bounds, and why there", "In"],
-    readFixedLimits().map(({ name, value, reason, file }) => [
-      code(name),
-      value,
-      reason,
-      code(file),
-    ]),
+    ["Limit", "Value"],
+    Object.values(FIXED_LIMITS)
+      .flat()
+      .map(([description, value, unit = ""]) => [
+        description,
+        unit === "ms" ? formatDuration(value) : `${value} ${unit}`,
+      ]),
   );
 }
 

@@ -1,83 +1,98 @@
-import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+type FixedLimit = readonly [description: string, value: number, unit?: "bytes" | "ms"];
 
-import { formatDuration } from "#server/configuration/duration.js";
-import ts from "typescript";
+const DAY_MS = 86_400_000;
 
-import { ROOT } from "./run-tool.js";
-
-/*
- * Finds the bounds of the server that are no settings: each constant of server/src with MAX in its
- * name, and those of authority/fixed-limits.ts. The comment on it is its reason. So a bound cannot
- * be hidden: whoever writes one writes its row of server/docs/limits.md.
+/**
+ * The fixed limits that users can encounter, by the file in server/src that declares them.
+ * They are rendered into server/docs/limits.md, and test/constants.test.ts checks the values.
  */
-
-/** A bound that is fixed in the source. */
-interface FixedLimit {
-  readonly name: string;
-  /** The value as people read it. */
-  readonly value: string;
-  /** The comment on the constant, without line breaks; empty where there is none. */
-  readonly reason: string;
-  /** The file, from server/src on. */
-  readonly file: string;
-}
-
-const SOURCES = "server/src";
-
-/** The file whose constants are bounds whatever their names. */
-const ALL_OF = "authority/fixed-limits.ts";
-
-/** Reads the bounds from the source, in the order of files and lines. */
-export function readFixedLimits(): readonly FixedLimit[] {
-  return readdirSync(join(ROOT, SOURCES), { recursive: true, encoding: "utf8" })
-    .filter((file) => file.endsWith(".ts"))
-    .sort()
-    .flatMap(limitsOf);
-}
-
-function limitsOf(file: string): FixedLimit[] {
-  const text = readFileSync(join(ROOT, SOURCES, file), "utf8");
-  const source = ts.createSourceFile(file, text, ts.ScriptTarget.ES2023, true);
-  const values = new Map<string, number | bigint>();
-  return source.statements.filter(ts.isVariableStatement).flatMap((statement) =>
-    statement.declarationList.declarations.flatMap(({ name, initializer }) => {
-      const value = initializer && evaluate(initializer, values);
-      if (value === undefined) return [];
-      values.set(name.getText(), value);
-      const isLimit = file === ALL_OF || /_MAX(_|$)/.test(name.getText());
-      if (!isLimit) return [];
-      const reason = commentOn(source, statement);
-      return [{ name: name.getText(), value: format(name.getText(), value), reason, file }];
-    }),
-  );
-}
-
-/** Computes a constant of numbers and of constants before it; undefined for anything else. */
-function evaluate(
-  node: ts.Expression,
-  known: ReadonlyMap<string, number | bigint>,
-): number | bigint | undefined {
-  if (ts.isNumericLiteral(node)) return Number(node.text);
-  if (ts.isBigIntLiteral(node)) return BigInt(node.text.slice(0, -1));
-  if (ts.isIdentifier(node)) return known.get(node.text);
-  if (node.getText() === "Number.MAX_SAFE_INTEGER") return Number.MAX_SAFE_INTEGER;
-  if (!ts.isBinaryExpression(node)) return undefined;
-  const [left, right] = [evaluate(node.left, known), evaluate(node.right, known)];
-  if (typeof left !== "number" || typeof right !== "number") return undefined;
-  return node.operatorToken.kind === ts.SyntaxKind.AsteriskToken ? left * right : undefined;
-}
-
-function format(name: string, value: number | bigint): string {
-  return /_MS(_|$)/.test(name) ? formatDuration(Number(value)) : String(value);
-}
-
-/** The block directly above a statement, or the lines; not the head of the file further up. */
-function commentOn(source: ts.SourceFile, statement: ts.Statement): string {
-  const above = source.text.slice(statement.getFullStart(), statement.getStart());
-  const [comment = ""] = /(?:\/\*(?:(?!\*\/)[\s\S])*\*\/\n|(?:\/\/.*\n)+)$/.exec(above) ?? [];
-  return comment
-    .replaceAll(/^\/\*+|\*\/$|^ *\/\/|^ \*(?!\/)/gm, "")
-    .replaceAll(/\s+/g, " ")
-    .trim();
-}
+export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
+  "rpc/rules/owner-rules.ts": [
+    ["Tenant id", 128, "bytes"],
+    ["Subject", 256, "bytes"],
+  ],
+  "rpc/rules/session-rules.ts": [
+    ["Attributes of a session", 64],
+    ["Attribute keys and values of a session, in total", 8192, "bytes"],
+    ["Attribute key", 128, "bytes"],
+    ["Items in `BatchValidateSessions`", 256],
+    ["Items in `TouchSessions`", 1000],
+    ["Page size of `ListSessions`", 500],
+  ],
+  "rpc/session/list-sessions.ts": [
+    ["Session data in a page of `ListSessions`", 3_500_000, "bytes"],
+  ],
+  "rpc/rules/termination-rules.ts": [["Sessions in `BatchRevokeSessions`", 256]],
+  "rpc/rules/migration-rules.ts": [["Sessions in `ImportSessions`", 64]],
+  "rpc/rules/refusal-rules.ts": [
+    ["Sessions in `ReportRefusals`", 64],
+    ["Refusals reported for one session", 1_000_000],
+  ],
+  "rpc/rules/revocation-rules.ts": [["Tenants in a watch or Sync request", 64]],
+  "rpc/rules/admin-rules.ts": [
+    ["Page size of `FindSessions`", 256],
+    ["Page size of `ListAuditEvents`", 500],
+    ["Page size of `ListWatchers`", 4000],
+    ["Duration of incident mode", 7 * DAY_MS, "ms"],
+  ],
+  "watch/tail/watch-options.ts": [
+    ["Events in a watch message", 256],
+    ["Events in a Sync response", 1000],
+    ["Events read from the store at once", 1000],
+  ],
+  "rpc/calls/revocation-waits.ts": [
+    ["Wait for Redis replicas if the call has no deadline", 10_000, "ms"],
+  ],
+  "rpc/session/session-environment.ts": [
+    ["Attempts at a change that conflicts with concurrent changes", 10],
+  ],
+  "rpc/migration/import-sessions.ts": [
+    ["Remaining lifetime assumed for a session in the source store", 400 * DAY_MS, "ms"],
+  ],
+  "rpc/migration/revoke-imported-session.ts": [
+    ["Retention of a logout that precedes its session's import", 3_600_000, "ms"],
+  ],
+  "session/rules/rotation.ts": [["Retired tokens remembered per session", 4]],
+  "store/memory/partition/cutoff-table.ts": [["Concurrent per-client cutoffs of a tenant", 1000]],
+  "authority/fixed-limits.ts": [
+    ["Response size", 8_388_608, "bytes"],
+    ["Connection age, ± 10 %", 1_800_000, "ms"],
+    ["Grace period for calls on an aged connection", 30_000, "ms"],
+    ["Idle time of a connection", 900_000, "ms"],
+    ["Keepalive interval", 30_000, "ms"],
+    ["Keepalive timeout", 10_000, "ms"],
+    ["Age of a watch stream", 3_600_000, "ms"],
+    ["Duration of a graceful shutdown", 25_000, "ms"],
+    ["Window in which watchers reconnect during a shutdown", 5000, "ms"],
+    ["Revocations waiting for confirmation", 1000],
+    ["Time since a ready instance last read each partition", 1000, "ms"],
+    ["Audit file flush at shutdown", 1000, "ms"],
+    ["Telemetry flush at shutdown", 2000, "ms"],
+  ],
+  "configuration/read-file.ts": [["Configuration file", 4_194_304, "bytes"]],
+  "configuration/schema.ts": [
+    ["Configured callers", 256],
+    ["Tenants listed for a caller", 64],
+    ["Service keys of all callers", 256],
+    ["Configured policies", 1000],
+    ["Configured tenants", 10_000],
+    ["Denied attribute names", 200],
+  ],
+  "configuration/encryption.ts": [
+    ["Encryption keys", 16],
+    ["Encryption key file", 1024, "bytes"],
+  ],
+  "configuration/redis-credentials.ts": [["Redis password file", 1024, "bytes"]],
+  "transport/certificate-files.ts": [["PEM file", 1_048_576, "bytes"]],
+  "edge/http-api.ts": [["Request body at the edge", 16_384, "bytes"]],
+  "edge/listeners.ts": [["Connections to the edge", 10_000]],
+  "edge/settings.ts": [["Key or secret file of the edge", 4096, "bytes"]],
+  "telemetry/metrics-server.ts": [["Connections to the metrics endpoint", 16]],
+  "rpc/probes/health.ts": [["Health watch streams", 10_000]],
+  "cli/operator/probe.ts": [["Instances of `coatcheck probe`", 32]],
+  "store/archive.ts": [["Retention of ended sessions that await archiving", 7 * DAY_MS, "ms"]],
+  "store/statistics.ts": [
+    ["Days of statistics", 31],
+    ["Tenants with their own statistics, per partition and day", 1000],
+  ],
+};
