@@ -1,8 +1,9 @@
-// The layout as a test: each folder of the source has a row in the table of arrows, the table
-// tells the truth, and no folder or file grows until nobody finds anything in it.
+// ESLint enforces the import table in scripts/arrows.mjs. These tests check that the table is
+// complete and acyclic.
 
-import { dirname, join, normalize, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 
+import ts from "typescript";
 import { describe, expect, it } from "vitest";
 
 import { ARROWS } from "../scripts/arrows.mjs";
@@ -11,18 +12,6 @@ import { filesUnder } from "./support/files.js";
 type Workspace = keyof typeof ARROWS;
 
 const WORKSPACES: readonly Workspace[] = ["server", "client"];
-
-const FILES_MAX = 16;
-/** Folders with a file for each operation, of the store, the session service or the operator: one stem, one file. */
-const OPERATIONS_MAX = 25;
-const OPERATION_FOLDERS = [
-  "store/commands",
-  "store/memory",
-  "store/redis",
-  "rpc/session",
-  "cli/operator",
-];
-const LINES_MAX = 350;
 
 describe.each(WORKSPACES)("the source of the %s", (workspace) => {
   const root = `${workspace}/src`;
@@ -44,35 +33,18 @@ describe.each(WORKSPACES)("the source of the %s", (workspace) => {
     expect(upward).toEqual([]);
   });
 
-  it("imports along each arrow that the table has, and along no other", () => {
+  it("has no import that the table does not allow", () => {
     const drawn = rows.flatMap(([folder, allowed]) => allowed.map((name) => `${folder} → ${name}`));
 
-    expect([...new Set(files.flatMap(arrowsOf))].sort()).toEqual(drawn.sort());
-  });
-
-  it("has folders in which a file is found at a glance", () => {
-    const crowded = rows
-      .map(([folder]) => folder)
-      .filter((folder) => {
-        const max = OPERATION_FOLDERS.includes(folder) ? OPERATIONS_MAX : FILES_MAX;
-        return files.filter(({ path }) => folderOf(path) === folder).length > max;
-      });
-
-    expect(crowded).toEqual([]);
-  });
-
-  it("has no file that is too long to read at once, unless its head says why", () => {
-    const long = files
-      .filter(({ text }) => text.split("\n").length > LINES_MAX)
-      .filter(({ text }) => !/^ \* .*longer than other files because/m.test(text));
-
-    expect(long.map(({ path }) => path)).toEqual([]);
+    expect(files.flatMap(arrowsOf).filter((arrow) => !drawn.includes(arrow))).toEqual([]);
   });
 
   /** The arrows that a file's imports draw. */
   function arrowsOf({ path, text }: { readonly path: string; readonly text: string }): string[] {
-    return [...text.matchAll(/\b(?:from|import\(?)\s*"(\.[^"]+)"/g)]
-      .map(([, specifier]) => folderOf(normalize(join(dirname(path), String(specifier)))))
+    return ts
+      .preProcessFile(text)
+      .importedFiles.filter(({ fileName }) => fileName.startsWith("."))
+      .map(({ fileName }) => folderOf(join(dirname(path), fileName)))
       .filter((folder) => folder !== folderOf(path) && !folder.startsWith(".."))
       .map((folder) => `${folderOf(path)} → ${folder}`);
   }

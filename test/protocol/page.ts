@@ -14,8 +14,6 @@ export interface Step {
 
 /** One page as it stands in its file. */
 export interface Page {
-  /** The sentence of its first line, which says what it shows. */
-  readonly title: string;
   /** The rules that the page shows, as `P-07`. */
   readonly rules: readonly string[];
   readonly steps: readonly Step[];
@@ -49,7 +47,6 @@ export function parsePage(text: string): Page {
   }
   const head = (between[0] ?? []).map((line) => line.replace(/^# ?/, ""));
   return {
-    title: head[0] ?? "",
     rules: head
       .filter((line) => line.startsWith("Rules:"))
       .flatMap((line) => line.match(/P-\d+/g) ?? []),

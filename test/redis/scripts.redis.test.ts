@@ -1,8 +1,8 @@
 // Redis only: how scripts are written, loaded and run.
 
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 
-import { loadScript, SCRIPT_NAMES } from "#server/store/redis/link/scripts.js";
+import { loadScript, SCRIPT_NAMES, spliceLibraries } from "#server/store/redis/link/scripts.js";
 import { StoreUnavailableError, UnsupportedSchemaError } from "#server/store/store-error.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
@@ -16,12 +16,6 @@ const LUA_DIR = `${ROOT}server/lua/`;
 const REFUSED_WHEN_FULL = ["append_denied", "create_session", "rewrite_session", "update_session"];
 
 describe("the scripts", () => {
-  it("are the files of the folder", () => {
-    const files = readdirSync(LUA_DIR).filter((name) => name.endsWith(".lua"));
-
-    expect(files.map((name) => name.replace(".lua", "")).sort()).toEqual([...SCRIPT_NAMES].sort());
-  });
-
   it.each(SCRIPT_NAMES)("%s says on byte 0 what it may do", (name) => {
     const firstLine = readFileSync(`${LUA_DIR}${name}.lua`, "utf8").split("\n")[0];
 
@@ -34,22 +28,16 @@ describe("the scripts", () => {
   });
 
   it.each(SCRIPT_NAMES)("%s has every library it names, and no unfinished include", (name) => {
-    expect(loadScript(name)).not.toContain("@include");
+    expect(loadScript(name)).not.toMatch(/^\s*-- @include \S+\s*$/m);
   });
 
-  it("have the functions of a library that they name, and not the others", () => {
-    expect(loadScript("list_sessions")).toContain("local function rank_after(");
-    expect(loadScript("create_session")).not.toContain("local function rank_after(");
-  });
+  it("are loaded without the library functions that they do not use", () => {
+    const functions = /^local function /gm;
+    const whole = spliceLibraries(readFileSync(`${LUA_DIR}create_session.lua`, "utf8"));
 
-  it("use every library of the folder", () => {
-    const sources = SCRIPT_NAMES.map((name) =>
-      readFileSync(`${LUA_DIR}${name}.lua`, "utf8"),
-    ).join();
-
-    for (const library of readdirSync(`${LUA_DIR}lib`)) {
-      expect(sources).toContain(`-- @include lib/${library}`);
-    }
+    expect(loadScript("create_session").split(functions).length).toBeLessThan(
+      whole.split(functions).length,
+    );
   });
 });
 

@@ -26,14 +26,3 @@ function pathsUnder(folder: string): string[] {
     return entry.isFile() ? [path] : [];
   });
 }
-
-/** `path:line`, with what stands there, for every match of `pattern`. */
-export function findAll(files: readonly SourceFile[], pattern: RegExp): string[] {
-  return files.flatMap(({ path, text }) =>
-    text
-      .split("\n")
-      .flatMap((line, index) =>
-        pattern.test(line) ? [`${path}:${index + 1}: ${line.trim()}`] : [],
-      ),
-  );
-}

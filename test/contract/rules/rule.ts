@@ -23,7 +23,6 @@ interface RuleTable<Given, Expected> {
 /** A table whose types have done their work, so that different ones stand in one list. */
 export interface Rule {
   readonly title: string;
-  readonly stem: string;
   readonly libraries: readonly string[];
   readonly lua: string;
   readonly rows: readonly {
@@ -39,7 +38,6 @@ export function rule<Given, Expected>(table: RuleTable<Given, Expected>): Rule {
   const { title, stem, after = [], lua, typescript } = table;
   return {
     title,
-    stem,
     libraries: ["base", ...after, stem.replaceAll("-", "_")],
     lua,
     rows: table.rows.map(([name, given, expected]) => ({

@@ -5,7 +5,7 @@ import type { Plugin } from "vitest/config";
 const OPENED = /\/(?:client\/src\/(?:cache|base)|server\/src\/(?:watch|store\/memory))\//;
 
 /** The shipped limits of messages. A small world would never reach them. */
-const LIMITS = /(?<=\b(?:FRAME|SYNC)_EVENTS_MAX = )\d+/g;
+const LIMITS = /(?<=\b(?:FRAME_EVENTS_MAX|SYNC_EVENTS_MAX) = )\d+/g;
 
 /**
  * Loads the shipped sources for the model. Two things differ:

@@ -1,0 +1,77 @@
+import { existsSync } from "node:fs";
+import { dirname, join, normalize } from "node:path";
+
+import { describe, expect, it } from "vitest";
+
+import { ROOT } from "../fixtures/child.js";
+import { filesUnder, type SourceFile } from "./support/files.js";
+
+const MARKDOWN = filesUnder(".", ".md");
+
+/** The documents whose paths in backticks must exist. */
+const CITING =
+  /^(?:SECURITY|CONTRIBUTING|proto\/PROTOCOL|test\/(?:FAULTS|FEATURES|TRACK-RECORD))\.md$/;
+const PATH =
+  /(?<=`)(?:(?:client|server|proto|test|demo|bench|scripts|fixtures|examples|contract|harness)\/[\w./-]+|\w[\w./-]*\.(?:test\.ts|txt))(?=`)/g;
+/** The directories that a cited path may be relative to. */
+const BASES = [".", "test", "test/protocol/pages"];
+
+/** The label of a requirement, threat, incident, fault, benchmark or protocol rule, such as S-26. */
+const LABEL = /(?<![\w-])(?:INC|[STFJBP])-\d+\b(?<!P-256)/g;
+/** A label is defined at the start of a heading, a table row or a list item. */
+const DEFINITION = new RegExp(String.raw`(?<=^(?:#+ |\| \**|- \*\*))${LABEL.source}`, "gm");
+
+describe("the documents", () => {
+  it("link to files and headings that exist", () => {
+    expect(MARKDOWN.flatMap(brokenLinks)).toEqual([]);
+  });
+
+  it("cite paths that exist", () => {
+    const cited = MARKDOWN.filter(({ path }) => CITING.test(path)).flatMap(matchesOf(PATH));
+
+    expect(cited).not.toEqual([]);
+    expect(
+      cited.filter(({ match }) => !BASES.some((base) => existsSync(join(ROOT, base, match)))),
+    ).toEqual([]);
+  });
+
+  it("cite labels that are defined", () => {
+    const defined = new Set(MARKDOWN.flatMap(({ text }) => text.match(DEFINITION) ?? []));
+    const cited = MARKDOWN.filter(({ path }) => path !== "CHANGELOG.md").flatMap(matchesOf(LABEL));
+
+    expect(cited.filter(({ match }) => !defined.has(match))).toEqual([]);
+  });
+});
+
+function matchesOf(pattern: RegExp) {
+  return ({ path, text }: SourceFile) =>
+    (text.match(pattern) ?? []).map((match) => ({ path, match }));
+}
+
+function brokenLinks({ path, text }: SourceFile): string[] {
+  const prose = text.replaceAll(/^```[\s\S]*?^```/gm, "");
+  return [...prose.matchAll(/\]\(([^)\s]+)\)/g)]
+    .map(([, link]) => String(link))
+    .filter((link) => !/^[a-z]+:/.test(link) && !resolves(path, link))
+    .map((link) => `${path}: ${link}`);
+}
+
+function resolves(from: string, link: string): boolean {
+  const [file = "", anchor] = link.split("#", 2);
+  const target = file === "" ? from : normalize(join(dirname(from), file));
+  if (!existsSync(join(ROOT, target))) return false;
+  if (anchor === undefined || !target.endsWith(".md")) return true;
+  const document = MARKDOWN.find(({ path }) => path === target);
+  return document === undefined || headingsOf(document.text).includes(anchor);
+}
+
+/** The anchors that GitHub makes of a document's headings. */
+function headingsOf(text: string): string[] {
+  return [...text.matchAll(/^#{1,6} +(.+)$/gm)].map(([, heading]) =>
+    String(heading)
+      .trim()
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N}\s_-]/gu, "")
+      .replaceAll(/\s/g, "-"),
+  );
+}
