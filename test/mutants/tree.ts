@@ -1,5 +1,6 @@
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -14,14 +15,24 @@ import { ROOT } from "../../fixtures/child.js";
 import type { Mutant } from "./mutant.js";
 
 const WORKSPACES = ["proto", "client", "server"];
-const COPIED = [...WORKSPACES, "bench", "demo", "scripts", "test", "package.json", "tsconfig.json"];
+const COPIED = [
+  ...WORKSPACES,
+  "bench",
+  "demo",
+  "examples",
+  "fixtures",
+  "scripts",
+  "test",
+  "package.json",
+  "tsconfig.json",
+];
 /** The modules and caches that each copy has for itself. */
 const UNSHARED = new Set(["@coatcheck", ".vite", ".vite-temp", ".experimental-vitest-cache"]);
 
 /** A copy whose own workspaces stand where `@coatcheck/*` is looked up. */
 export function copyTree(): string {
   const tree = mkdtempSync(join(tmpdir(), "coatcheck-mutants-"));
-  for (const name of COPIED) {
+  for (const name of COPIED.filter((each) => existsSync(join(ROOT, each)))) {
     cpSync(join(ROOT, name), join(tree, name), {
       recursive: true,
       filter: (source) => !/\/(node_modules|dist)$/.test(source),
