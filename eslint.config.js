@@ -112,6 +112,48 @@ const CLOCK_PROPERTIES = [
   ["process", "hrtime"],
 ].map(([object, property]) => ({ object, property, message: "Take a Clock." }));
 
+const SECRET = "/([tT]oken|[sS]ecret|[sS]erviceKey|[pP]assword)$/";
+const SECRET_OPERAND = ["left", "right"]
+  .flatMap((side) =>
+    ["name", "property.name", "expression.property.name"].map(
+      (key) => `[${side}.${key}=${SECRET}]`,
+    ),
+  )
+  .join(", ");
+const PLAIN_SECRET = {
+  selector: `BinaryExpression[operator=/^[!=]==$/]:matches(${SECRET_OPERAND}):not([right.name=/^undefined$/], [right.raw='null'], [right.raw='""'])`,
+  message: "Compare digests of secrets, or use timingSafeEqual (S-05).",
+};
+const ENVIRONMENT = {
+  selector: ":not(SpreadElement) > MemberExpression[object.name='process'][property.name='env']",
+  message: "Read environment variables in read-environment.ts.",
+};
+const NEW_DATE = {
+  selector: "NewExpression[callee.name='Date'][arguments.length=0]",
+  message: "Take a Clock.",
+};
+const TOP_LEVEL_AWAIT = {
+  selector:
+    ":matches(AwaitExpression, ForOfStatement[await=true], VariableDeclaration[kind='await using']):not(:function *)",
+  message: "CommonJS cannot require a module with a top-level await.",
+};
+const WALL_CLOCK = {
+  selector:
+    "MemberExpression[property.name='wallMs'], ObjectPattern > Property[key.name='wallMs'], MemberExpression[object.name='Date'][property.name='now']",
+  message: "A lease must not depend on the client's wall clock. Use an Instant.",
+};
+const PRODUCT_SYNTAX = [PLAIN_SECRET, ENVIRONMENT, NEW_DATE];
+
+/** Files → the syntax that they may not use. The last matching entry applies. */
+const FORBIDDEN_SYNTAX = {
+  "server/src/**/*.ts": PRODUCT_SYNTAX,
+  "server/src/configuration/environment/read-environment.ts": [PLAIN_SECRET, NEW_DATE],
+  "client/src/**/*.ts": [...PRODUCT_SYNTAX, TOP_LEVEL_AWAIT, WALL_CLOCK],
+  // These need the wall clock: JWT expiry, suspend detection, metrics, gRPC deadlines, login time.
+  "client/src/{adapters/assertions,base/{clock,instant},cache/{entry-table,event-applier,validation-cache},transport/unary-call,web/session-actions}.ts":
+    [...PRODUCT_SYNTAX, TOP_LEVEL_AWAIT],
+};
+
 export default defineConfig(
   globalIgnores(["**/dist/", "proto/src/gen/", "bench/results/", ".ci/work/", "coverage/"]),
   { linterOptions: { reportUnusedDisableDirectives: "error" } },
@@ -200,15 +242,12 @@ export default defineConfig(
         ...CLOCK_PROPERTIES,
         { object: "Math", property: "random", message: "Take the randomness as a parameter." },
       ],
-      "no-restricted-syntax": [
-        "error",
-        {
-          selector: "NewExpression[callee.name='Date'][arguments.length=0]",
-          message: "Take a Clock.",
-        },
-      ],
     },
   },
+  ...Object.entries(FORBIDDEN_SYNTAX).map(([files, rules]) => ({
+    files: [files],
+    rules: { "no-restricted-syntax": ["error", ...rules] },
+  })),
   ...Object.entries(FORBIDDEN_PACKAGES).map(([files, rules]) => ({
     files: [files],
     rules: { "no-restricted-imports": forbidden(rules) },

@@ -18,7 +18,7 @@ const EXTERNAL = ["examples/", "foreign/", "proxies/"];
 
 /** The files of `npm run test:<mode>`. */
 const MODES: Readonly<Record<string, readonly string[]>> = {
-  quick: ["unit/", "protocol/", "model/", "documents", "labels", "layout", "manifests", "tidy"],
+  quick: ["unit/", "protocol/", "model/", "constants", "documents", "layout", "links", "manifests"],
   slow: SLOW,
   example: ["examples/"],
   foreign: ["foreign/"],

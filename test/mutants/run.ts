@@ -37,8 +37,6 @@ const UNTOUCHED_MS_MAX = 900_000;
 const FIRST_FAILURE = ["--bail=1"];
 const FIRST_PASS = ["--reporter=./test/mutants/red-and-green.ts"];
 const IMPATIENT = [`--testTimeout=${IMPATIENT_MS}`];
-/** A test that is red once on a busy machine says nothing of the mutants. */
-const CALM = ["--retry=2"];
 /** Chance decides what happens while a fault lasts, so one run that finds nothing says little. */
 const HARNESS_ATTEMPTS = 3;
 const NAME_WIDTH = 56;
@@ -149,7 +147,7 @@ async function isGreen(
   tests: readonly string[],
   redisUrl: string | undefined,
 ): Promise<boolean> {
-  const run = { tree, tests, redisUrl, msMax: UNTOUCHED_MS_MAX, options: CALM };
+  const run = { tree, tests, redisUrl, msMax: UNTOUCHED_MS_MAX, options: [] };
   const { passed, failed, titles } = await runTests(run);
   if (failed > 0 || passed === 0) {
     print(`Red before any mutation: ${titles.length === 0 ? "no test ran" : titles.join("; ")}`);
