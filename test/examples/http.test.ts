@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import { startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
-import { Users } from "./shop/users.js";
+import { Users } from "../../examples/shop/users.js";
 import { Shopper } from "./shopper.js";
 import { PASSWORD, startTwoShops } from "./two-shops.js";
 

@@ -9,8 +9,8 @@ import type { TOTP } from "otpauth";
 import { onTestFinished } from "vitest";
 
 import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
-import { createShop } from "./shop/app.js";
-import { Users } from "./shop/users.js";
+import { createShop } from "../../examples/shop/app.js";
+import { Users } from "../../examples/shop/users.js";
 
 /** The password of ada. */
 export const PASSWORD = "correct horse battery";
