@@ -2,8 +2,8 @@ import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { eventually } from "../../fixtures/eventually.js";
-import { Shopper } from "./shopper.js";
-import { PASSWORD, serve, startTwoShops } from "./two-shops.js";
+import { PASSWORD, Shopper } from "./shopper.js";
+import { serve, startTwoShops } from "./two-shops.js";
 
 let browser: Browser;
 

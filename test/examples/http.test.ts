@@ -3,8 +3,8 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { Users } from "../../examples/shop/users.js";
-import { Shopper } from "./shopper.js";
-import { PASSWORD, startTwoShops } from "./two-shops.js";
+import { PASSWORD, Shopper } from "./shopper.js";
+import { startTwoShops } from "./two-shops.js";
 
 const NEW_PASSWORD = "a longer and newer one";
 

@@ -1,7 +1,9 @@
-import { CookieJar } from "tough-cookie";
-import { expect } from "vitest";
+import assert from "node:assert/strict";
 
-import { PASSWORD } from "./two-shops.js";
+import { CookieJar } from "tough-cookie";
+
+/** The password of ada. */
+export const PASSWORD = "correct horse battery";
 
 const USER_AGENT = "Mozilla/5.0 (Android 15; Mobile; rv:140.0) Gecko/140.0 Firefox/140.0";
 
@@ -46,7 +48,7 @@ export class Shopper {
   }
 
   async logIn(origin: string, password = PASSWORD): Promise<this> {
-    expect((await this.submit(`${origin}/login`, { name: "ada", password })).status).toBe(303);
+    assert.equal((await this.submit(`${origin}/login`, { name: "ada", password })).status, 303);
     return this;
   }
 

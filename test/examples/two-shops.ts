@@ -11,9 +11,7 @@ import { onTestFinished } from "vitest";
 import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
 import { createShop } from "../../examples/shop/app.js";
 import { Users } from "../../examples/shop/users.js";
-
-/** The password of ada. */
-export const PASSWORD = "correct horse battery";
+import { PASSWORD } from "./shopper.js";
 
 interface TwoShops {
   /** The origins of the instances. Cookies know no ports, so both are sent the same. */

@@ -3,7 +3,7 @@ import type { Sandbox } from "./sandbox.js";
 /** One way to use the installed packages. */
 export interface Cell {
   readonly name: string;
-  /** True if every part of the matrix runs it. */
+  /** True if `--core` and every `--part` run it. Its tools must pin their own dependencies. */
   readonly isCore?: boolean;
   /** For a cell that cannot work: the message that it has to fail with. */
   readonly refusal?: RegExp | undefined;

@@ -4,10 +4,12 @@ import { join } from "node:path";
 
 import { ROOT } from "../../fixtures/child.js";
 
+const READMES = ["README.md", "client/README.md", "examples/shop/README.md"];
+
 /** The shell lines that a README has under the comment `<!-- test: name -->`. */
 export function documentedLines(name: string): string {
   const marked = new RegExp(`<!-- test: ${name} -->\n\n\`\`\`sh\n([^\`]+)`);
-  const lines = marked.exec(read("README.md") + read("client/README.md"))?.[1];
+  const lines = marked.exec(READMES.map(read).join(""))?.[1];
   assert(lines !== undefined, `No README has a block marked "${name}"`);
   return lines.trim();
 }

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import { startProcess } from "../../fixtures/child.js";
+import { Shopper } from "../examples/shopper.js";
+import { ROOT, startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { startRedisServer } from "../../fixtures/redis-server.js";
@@ -16,6 +19,7 @@ export const README_CELLS: readonly Cell[] = [
   { name: "README: the snippet, on Redis", isCore: true, run: snippetOnRedis },
   { name: "README: the Express example", isCore: true, run: express },
   { name: "README: the edge", isCore: true, run: edge },
+{ name: "README: the shop", isCore: true, run: shop },
 ];
 
 async function snippet(sandbox: Sandbox, redisUrl?: string): Promise<void> {
@@ -58,6 +62,25 @@ async function edge(sandbox: Sandbox): Promise<void> {
     assert.match(await (await fetch(`http://${address}/docs`)).text(), /Coatcheck edge/);
   } finally {
     await child.kill();
+  }
+}
+
+async function shop(sandbox: Sandbox): Promise<void> {
+  cpSync(join(ROOT, "examples/shop"), join(sandbox.tarballs, "../examples/shop"), { recursive: true });
+  const project = await sandbox.project(documentedLines("copy the shop"));
+  const script = `cd "$0" && exec ${documentedLines("start the shop")}`;
+  const app = startProcess("sh", ["-c", script, project], { env: { PORT: "0" } });
+  try {
+    const [, origin = ""] = await app.waitForLine(/Shop +(http\S+)/);
+    const [, password = ""] = await app.waitForLine(/Password +(\S+)/);
+    const ada = new Shopper();
+    assert.equal(await ada.status(`${origin}/shop.css`), 200);
+    assert.equal(await ada.status(`${origin}/me`), 401);
+    await ada.logIn(origin, password);
+    assert.equal(await ada.read(`${origin}/me`), '"ada"');
+  } finally {
+    // npm forwards SIGTERM to the shop.
+    await app.kill("SIGTERM");
   }
 }
 

@@ -11,26 +11,27 @@ import { pack } from "../../scripts/release/pack.js";
 import { print } from "../support/print.js";
 import { verdictOf } from "./cell.js";
 import { INSTALL_CELLS } from "./install-cells.js";
+import { useLockedRegistry } from "./locked-registry.js";
 import { README_CELLS } from "./readme-cells.js";
 import { RUNTIME_CELLS } from "./runtime-cells.js";
-import { Sandbox } from "./sandbox.js";
+import { Sandbox, shell } from "./sandbox.js";
 import { TYPESCRIPT_CELLS } from "./typescript-cells.js";
 
 const { values, positionals: words } = parseArgs({
   allowPositionals: true,
-  options: { part: { type: "string", default: "1/1" }, tarballs: { type: "string" } },
+  options: { core: { type: "boolean", default: false }, part: { type: "string", default: "1/1" }, tarballs: { type: "string" } },
 });
 const [part = 0, parts = 0] = values.part.split("/").map(Number);
 assert(part >= 1 && part <= parts, "--part must be like 2/12");
 const cells = [...README_CELLS, ...INSTALL_CELLS, ...RUNTIME_CELLS, ...TYPESCRIPT_CELLS]
-  .filter(({ isCore }, index) => isCore === true || index % parts === part - 1)
+  .filter(({ isCore }, index) => isCore === true || (!values.core && index % parts === part - 1))
   .filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)));
 assert(cells.length > 0, `No cell has in its name: ${words.join(", ")}`);
 
 Object.assign(process.env, {
   // `npm run` adds our own commands, which a user does not have.
   PATH: process.env["PATH"]?.replaceAll(/[^:]*node_modules\/\.bin:/g, ""),
-  // No lock file vouches for what is installed here (S-52).
+  // The full matrix installs versions that no lock file covers (S-52).
   npm_config_ignore_scripts: "true",
   npm_config_audit: "false",
 });
@@ -41,7 +42,10 @@ process.once("exit", () => {
 });
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
 
-const sandbox = new Sandbox(folder);
+const registry = (await shell("npm config get registry", folder)).trim();
+if (values.core) await useLockedRegistry(registry);
+
+const sandbox = new Sandbox(folder, registry);
 if (values.tarballs === undefined) await pack(sandbox.tarballs);
 else cpSync(values.tarballs, sandbox.tarballs, { recursive: true });
 

@@ -30,10 +30,13 @@ export async function shell(
 /** Projects and tools in a folder outside the repository. Each is installed at its first use. */
 export class Sandbox {
   readonly #folder: string;
+  readonly #installTool: string;
   readonly #made = new Map<string, Promise<string>>();
 
-  constructor(folder: string) {
+  /** @param toolRegistry The registry for tools and runtimes, which the root lock file lacks. */
+  constructor(folder: string, toolRegistry: string) {
     this.#folder = folder;
+this.#installTool = `npm install --prefix . --registry '${toolRegistry}'`;
   }
 
   /** The folder where the README's lines look for the tarballs. */
@@ -76,7 +79,7 @@ export class Sandbox {
 
   /** Installs packages apart from all projects, and returns the folder of their commands. */
   async tool(packages: string): Promise<string> {
-    return join(await this.project(`npm install --prefix . ${packages}`), "node_modules/.bin");
+    return join(await this.project(`${this.#installTool} ${packages}`), "node_modules/.bin");
   }
 
   /** Installs a runtime and returns the folder of its binary. Throws `RuntimeMissing`. */
@@ -85,7 +88,7 @@ export class Sandbox {
     const path = `node_modules/runtime/${bin}`;
     try {
       return join(
-        await this.project(`npm install --prefix . runtime@npm:${wanted}`, `chmod +x ${path}/*`),
+        await this.project(`${this.#installTool} runtime@npm:${wanted}`, `chmod +x ${path}/*`),
         path,
       );
     } catch (error) {
