@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 
 import { ROOT, startChild, type Child } from "../../fixtures/child.js";
 import { freePort } from "../../fixtures/free-port.js";
-import { pythonWithGrpc } from "./python.js";
+import { pythonWith } from "../../fixtures/proxies/programs.js";
 
 /*
  * Clients that have nothing of ours but the .proto files: Python's grpcio and
@@ -39,7 +39,7 @@ describe("a Python client", () => {
   it(
     "checks the vectors, lives through the life-cycle and reads the stream",
     async () => {
-      const python = await pythonWithGrpc();
+      const python = pythonWith("test/foreign/requirements.txt");
 
       const { stdout } = await run(python, ["test/foreign/client.py", `${ROOT}proto`, address], {
         cwd: ROOT,
@@ -175,7 +175,7 @@ async function grpcurl(
     child.once("error", () => {
       reject(
         new Error(
-          "grpcurl is not on the PATH: go install github.com/fullstorydev/grpcurl/cmd/grpcurl@latest",
+          "grpcurl is not on the PATH: go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3",
         ),
       );
     });

@@ -30,7 +30,7 @@ export interface AcquiredRedis {
   release(): Promise<void>;
 }
 
-const IMAGE = "redis:7-alpine";
+const IMAGE = "redis:7.4.6-alpine3.21";
 /** Pulling and starting the image; a registry that hangs must not hang the suite. */
 const CONTAINER_TIMEOUT_MS = 90_000;
 const APT_TIMEOUT_MS = 300_000;
