@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { Users } from "../../examples/shop/users.js";
 import { startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
-import { Users } from "../../examples/shop/users.js";
 import { PASSWORD, Shopper } from "./shopper.js";
 import { startTwoShops } from "./two-shops.js";
 

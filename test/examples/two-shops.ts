@@ -8,9 +8,9 @@ import { startTestAuthority } from "@coatcheck/server/testing";
 import type { TOTP } from "otpauth";
 import { onTestFinished } from "vitest";
 
-import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
 import { createShop } from "../../examples/shop/app.js";
 import { Users } from "../../examples/shop/users.js";
+import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
 import { PASSWORD } from "./shopper.js";
 
 interface TwoShops {

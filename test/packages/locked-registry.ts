@@ -46,7 +46,9 @@ export async function useLockedRegistry(upstream: string): Promise<void> {
   const settings = {
     npm_config_registry: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
     npm_config_replace_registry_host: "never",
-    npm_config_noproxy: [noProxy, env["no_proxy"], env["NO_PROXY"], "127.0.0.1"].filter(Boolean).join(),
+    npm_config_noproxy: [noProxy, env["no_proxy"], env["NO_PROXY"], "127.0.0.1"]
+      .filter(Boolean)
+      .join(),
   };
   // npm reads both spellings, in no defined order.
   for (const [name, value] of Object.entries(settings)) env[name] = env[name.toUpperCase()] = value;
@@ -61,7 +63,11 @@ function lockedPackuments(upstream: string): Map<string, Packument> {
   for (const [path, entry] of Object.entries(lock.packages)) {
     const { name = path.replace(/.*node_modules\//, ""), version, integrity } = entry;
     if (integrity === undefined) continue;
-    const packument: Packument = packuments.get(name) ?? { name, "dist-tags": { latest: version }, versions: {} };
+    const packument: Packument = packuments.get(name) ?? {
+      name,
+      "dist-tags": { latest: version },
+      versions: {},
+    };
     const tarball = `${upstream.replace(/\/$/, "")}/${name}/-/${basename(name)}-${version}.tgz`;
     // An override can lock a dependency at a version outside its declared range.
     const override = overrides[name];

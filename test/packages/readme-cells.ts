@@ -4,11 +4,11 @@ import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import { Shopper } from "../examples/shopper.js";
 import { ROOT, startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { startRedisServer } from "../../fixtures/redis-server.js";
+import { Shopper } from "../examples/shopper.js";
 import type { Cell } from "./cell.js";
 import { documentedLines, documentedProgram } from "./documents.js";
 import { type Sandbox, shell } from "./sandbox.js";
@@ -19,7 +19,7 @@ export const README_CELLS: readonly Cell[] = [
   { name: "README: the snippet, on Redis", isCore: true, run: snippetOnRedis },
   { name: "README: the Express example", isCore: true, run: express },
   { name: "README: the edge", isCore: true, run: edge },
-{ name: "README: the shop", isCore: true, run: shop },
+  { name: "README: the shop", isCore: true, run: shop },
 ];
 
 async function snippet(sandbox: Sandbox, redisUrl?: string): Promise<void> {
@@ -66,7 +66,9 @@ async function edge(sandbox: Sandbox): Promise<void> {
 }
 
 async function shop(sandbox: Sandbox): Promise<void> {
-  cpSync(join(ROOT, "examples/shop"), join(sandbox.tarballs, "../examples/shop"), { recursive: true });
+  cpSync(join(ROOT, "examples/shop"), join(sandbox.tarballs, "../examples/shop"), {
+    recursive: true,
+  });
   const project = await sandbox.project(documentedLines("copy the shop"));
   const script = `cd "$0" && exec ${documentedLines("start the shop")}`;
   const app = startProcess("sh", ["-c", script, project], { env: { PORT: "0" } });

@@ -19,7 +19,11 @@ import { TYPESCRIPT_CELLS } from "./typescript-cells.js";
 
 const { values, positionals: words } = parseArgs({
   allowPositionals: true,
-  options: { core: { type: "boolean", default: false }, part: { type: "string", default: "1/1" }, tarballs: { type: "string" } },
+  options: {
+    core: { type: "boolean", default: false },
+    part: { type: "string", default: "1/1" },
+    tarballs: { type: "string" },
+  },
 });
 const [part = 0, parts = 0] = values.part.split("/").map(Number);
 assert(part >= 1 && part <= parts, "--part must be like 2/12");

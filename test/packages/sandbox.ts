@@ -36,7 +36,7 @@ export class Sandbox {
   /** @param toolRegistry The registry for tools and runtimes, which the root lock file lacks. */
   constructor(folder: string, toolRegistry: string) {
     this.#folder = folder;
-this.#installTool = `npm install --prefix . --registry '${toolRegistry}'`;
+    this.#installTool = `npm install --prefix . --registry '${toolRegistry}'`;
   }
 
   /** The folder where the README's lines look for the tarballs. */
