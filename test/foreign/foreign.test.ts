@@ -36,11 +36,12 @@ afterAll(async () => {
 });
 
 describe("a Python client", () => {
+  // Installed during collection, so that a slow download does not time the test out.
+  const python = pythonWith("test/foreign/requirements.txt");
+
   it(
     "checks the vectors, lives through the life-cycle and reads the stream",
     async () => {
-      const python = pythonWith("test/foreign/requirements.txt");
-
       const { stdout } = await run(python, ["test/foreign/client.py", `${ROOT}proto`, address], {
         cwd: ROOT,
       });
