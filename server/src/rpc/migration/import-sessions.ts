@@ -1,3 +1,5 @@
+import { randomBytes } from "node:crypto";
+
 import {
   CreateSessionRequest,
   type ForeignSession,
@@ -18,17 +20,19 @@ import {
   VOID,
 } from "../../session/foreign-id.js";
 import type { SessionPolicy } from "../../session/policy.js";
+import { mintSessionId } from "../../session/token.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
 import type { CallContext } from "../calls/call-context.js";
 import { refuseDeniedNames } from "../rules/attribute-names.js";
 import { enforceRules, type RuleTable } from "../rules/field-rules.js";
 import { IMPORT_ITEM_RULES } from "../rules/migration-rules.js";
 import {
-  buildCommand,
   countCreation,
+  factsOf,
   partitionFor,
   refuseUnlessCreated,
-} from "../session/create-session.js";
+  storeNewSession,
+} from "../session/new-session.js";
 import { revokeSession } from "../session/revoke-session.js";
 import {
   policyNameOf,
@@ -127,17 +131,19 @@ async function create(one: Import): Promise<ImportResult> {
   const policy = admitTerms(one);
   await environment.rates.admitCreate({ caller: context.callerKey, tenantId, subject });
   const unusedMs = Math.max(0, policy.idleTimeoutMs - msUntil(one, one.idleExpiresAt));
-  const result = await environment.store.create(
+  const result = await storeNewSession(
+    environment,
     {
-      ...buildCommand(session, policy, environment).command,
+      facts: factsOf(mintSessionId(place.partition), session),
+      policy,
+      nonce: randomBytes(32),
       tokenDigest: foreignDigest(one.id),
-      recoveryDigest: undefined,
+      recoveryToken: undefined,
       request: undefined,
       imported: { ticket: place.ticket, keepMs, unusedMs },
-      tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
       audit: { ...context.origin, origin: session.origin },
     },
-    () => context.isAwaited(),
+    context,
   );
   if (result.kind === "claimed") return await lookUp(one, result.sessionId);
   if (result.kind === "limit-reached" || result.kind === "device-full") {

@@ -8,22 +8,22 @@ import { keyDigest, subjectPartition } from "../../session/partition.js";
 import { mintSessionId, tokenDigest } from "../../session/token.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
 import type { AuditOrigin } from "../../store/commands/audit-origin.js";
-import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import type { ReplaceResult } from "../../store/commands/replace-session.js";
 import type { RequestRecord } from "../../store/commands/request.js";
 import type { RevocationCause } from "../../store/commands/revocation-cause.js";
 import type { ValidateReply } from "../../store/commands/validate-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
-import {
-  toWireBindingPolicy,
-  millisToDuration,
-  toWireOutcome,
-  toWireRevision,
-} from "../wire/convert.js";
-import { statedFacts, encodeFacts, sessionOf } from "../wire/session-codec.js";
+import { millisToDuration, toWireOutcome, toWireRevision } from "../wire/convert.js";
+import { sessionOf } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
-import { countCreation, deviceOf, refuseUnlessCreated } from "./create-session.js";
+import {
+  countCreation,
+  type Created,
+  type NewSession,
+  refuseUnlessCreated,
+  storeNewSession,
+} from "./new-session.js";
 import {
   allowsRecovery,
   deriveSuccessor,
@@ -78,8 +78,6 @@ interface Login {
   readonly origin: AuditOrigin;
   readonly isAwaited: () => boolean;
 }
-
-type Created = Extract<CreateResult, { kind: "created" }>;
 
 const REPLACED: RevocationCause = {
   reason: "replaced",
@@ -190,10 +188,7 @@ async function logIn(
   environment: SessionEnvironment,
   login: Login,
 ): Promise<RotateSessionResponse> {
-  const result = await environment.store.create(
-    { ...toCommand(environment, login), audit: login.origin },
-    login.isAwaited,
-  );
+  const result = await storeNewSession(environment, successorOf(environment, login), login);
   if (result.kind === "claimed") {
     const replaced = await replace(environment, login, result.sessionId);
     return replaced.kind === "replaced"
@@ -285,10 +280,9 @@ function handOut(
   };
 }
 
-function toCommand(environment: SessionEnvironment, login: Login): CreateCommand {
+function successorOf(environment: SessionEnvironment, login: Login): NewSession {
   const { rotation, anonymous } = login;
-  const { tenantId } = anonymous;
-  const { lifetime, device = anonymous.device } = rotation.request;
+  const { bindSubject: subject, lifetime, device = anonymous.device } = rotation.request;
   const raised = {
     ...raisedFacts(anonymous, rotation.request),
     ...{ device, policy: policyNameAtLogin(environment, rotation.request, anonymous) },
@@ -297,29 +291,15 @@ function toCommand(environment: SessionEnvironment, login: Login): CreateCommand
   const sessionId = mintSessionId(partitionOfLogin(login));
   const nonce = randomBytes(16);
   const successor = deriveSuccessor(rotation, sessionId, nonce);
-  const facts: Session = {
-    ...raised,
-    sessionId,
-    subject: rotation.request.bindSubject,
-    bindingPolicy: toWireBindingPolicy(policy.binding),
-    replacesSessionId: anonymous.sessionId,
-  };
   return {
-    sessionId,
-    tenantId: facts.tenantId,
-    subject: facts.subject,
-    clientId: facts.clientId,
-    device: deviceOf(facts),
+    facts: { ...raised, sessionId, subject, replacesSessionId: anonymous.sessionId },
     policy,
-    checked: statedFacts(facts, environment.clock.wallMs()),
-    facts: encodeFacts(facts),
+    nonce,
     tokenDigest: tokenDigest(successor.token),
-    nonce: nonce.toString("hex"),
-    recoveryDigest: policy.recoveryWindowMs > 0 ? tokenDigest(successor.recoveryToken) : undefined,
+    recoveryToken: policy.recoveryWindowMs > 0 ? successor.recoveryToken : undefined,
     request: login.request,
-    tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
-    claim: keyDigest("login", anonymous.sessionId, facts.subject),
-    eventId: randomBase62(22),
+    claim: keyDigest("login", anonymous.sessionId, subject),
+    audit: login.origin,
   };
 }
 

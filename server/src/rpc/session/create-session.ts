@@ -1,9 +1,7 @@
-import { randomBytes, randomInt } from "node:crypto";
+import { randomBytes } from "node:crypto";
 
 import { type CreateSessionResponse, CreateSessionRequest } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { hashParts, PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import {
   deriveRecoverySecret,
@@ -14,19 +12,20 @@ import {
   randomSecret,
   tokenDigest,
 } from "../../session/token.js";
-import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import type { CallContext } from "../calls/call-context.js";
-import { refuseReusedId, requestRecord, requestSuperseded } from "../calls/repeatable-call.js";
+import { requestRecord, requestSuperseded } from "../calls/repeatable-call.js";
 import { refuseDeniedNames } from "../rules/attribute-names.js";
-import { toWireBindingPolicy, toWireRevision } from "../wire/convert.js";
+import { toWireRevision } from "../wire/convert.js";
+import { sessionOf, sortedAttributes } from "../wire/session-codec.js";
 import {
-  statedFacts,
-  encodeFacts,
-  type Facts,
-  sessionOf,
-  sortedAttributes,
-} from "../wire/session-codec.js";
-import { RpcError } from "../wire/status.js";
+  countCreation,
+  type Created,
+  factsOf,
+  type NewSession,
+  partitionFor,
+  refuseUnlessCreated,
+  storeNewSession,
+} from "./new-session.js";
 import {
   policyNameOf,
   type SessionEnvironment,
@@ -62,29 +61,35 @@ export async function createSession(
   refuseWhileStopped(environment);
   refuseDeniedNames("attributes", request.attributes, environment.deniedAttributes);
   const named = { ...request, policy: policyNameOf(request.policy) };
-  const { tenantId, subject } = request;
+  const { tenantId, subject, retrySecret } = request;
   const policy = termsOf(environment, named);
   await environment.rates.admitCreate({ caller: context.callerKey, tenantId, subject });
-  const command = buildCommand(named, policy, environment);
-  const result = refuseUnlessCreated(
-    await environment.store.create(
-      Object.assign(command.command, {
-        tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
-        audit: { ...context.origin, origin: request.origin },
-      }),
-      () => context.isAwaited(),
-    ),
-  );
+  const sessionId = mintSessionId(partitionFor(named));
+  const nonce = randomBytes(32);
+  const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });
+  const session: NewSession = {
+    facts: factsOf(sessionId, named),
+    policy,
+    nonce,
+    tokenDigest: tokenDigest(tokens.token),
+    recoveryToken: tokens.recoveryToken,
+    request: requestRecord({
+      method: "CreateSession",
+      scope: [tenantId],
+      requestId: request.requestId,
+      effect: [argumentsOf(named)],
+      isSalted: environment.keyring.writeKey !== undefined && request.attributes.size > 0,
+    }),
+    audit: { ...context.origin, origin: request.origin },
+  };
+  const result = refuseUnlessCreated(await storeNewSession(environment, session, context));
 
-  const issue = result.repeated
-    ? recall(result, request.retrySecret, policy)
-    : { token: command.token, recoveryToken: command.recoveryToken };
+  const issue = result.repeated ? recall(result, retrySecret, policy) : tokens;
   if (issue === undefined) {
     throw requestSuperseded(result.sessionId);
   }
   countCreation(environment, result);
   if (!result.repeated) {
-    const { sessionId } = result;
     const fields = { sessionId, tenantId, origin: request.origin, caller: context.caller.name };
     environment.log.debug(fields, "a session was created");
   }
@@ -95,109 +100,6 @@ export async function createSession(
     evicted: [...result.evicted],
     revision: toWireRevision(result.revision),
   };
-}
-
-/** Counts a session that was created, and those that ended for it. A repeat did neither. */
-export function countCreation(
-  { counters }: SessionEnvironment,
-  { repeated, surplus, evicted }: Extract<CreateResult, { kind: "created" }>,
-): void {
-  if (repeated) return;
-  counters.countCreated();
-  counters.countEvents(surplus + evicted.length);
-  counters.countEnded("limit-exceeded", surplus + evicted.length);
-}
-
-/** Hands on the creation that happened, now or before; every other result is a failed call. */
-export function refuseUnlessCreated(
-  outcome: CreateResult,
-): Extract<CreateResult, { kind: "created" }> {
-  const result = refuseReusedId(outcome);
-  switch (result.kind) {
-    case "created":
-      return result;
-    case "limit-reached":
-      throw new RpcError("SESSION_LIMIT_REACHED", "The subject is at its session limit", {
-        metadata: { live_sessions: String(result.liveSessions) },
-      });
-    case "device-full":
-      throw new RpcError("SESSION_LIMIT_REACHED", "The subject's device is at its session limit", {
-        metadata: { live_sessions: String(result.liveSessions), limit: "max_sessions_per_device" },
-      });
-    case "tenant-full":
-      throw new RpcError("TENANT_LIMIT_REACHED", "The tenant is at its cap on live sessions");
-    case "superseded":
-    // Only a login and an import make a claim, and they handle this result themselves.
-    case "claimed":
-      throw requestSuperseded(result.sessionId);
-    // Only a recovery is refused so, and answers it itself.
-    case "unrecoverable":
-      throw new RpcError("INTERNAL", "The authority failed to answer; its log has the cause");
-  }
-}
-
-/** The fields of the device that the store compares at every validation. */
-export function deviceOf(facts: Facts): CreateCommand["device"] {
-  return {
-    id: facts.device?.id ?? "",
-    ipAddress: facts.device?.ipAddress ?? "",
-    userAgent: facts.device?.userAgent ?? "",
-  };
-}
-
-/** Makes the store's command for a new session, and its tokens. */
-export function buildCommand(
-  request: CreateSessionRequest,
-  policy: SessionPolicy,
-  { clock, keyring }: SessionEnvironment,
-): Issue & { readonly command: CreateCommand } {
-  const sessionId = mintSessionId(partitionFor(request));
-  const nonce = randomBytes(32);
-  const issue = issueTokens(sessionId, nonce, { retrySecret: request.retrySecret, policy });
-  const facts = factsOf(sessionId, request, policy);
-  return {
-    token: issue.token,
-    recoveryToken: issue.recoveryToken,
-    command: {
-      sessionId,
-      tenantId: request.tenantId,
-      subject: request.subject,
-      clientId: request.clientId,
-      device: deviceOf(facts),
-      policy,
-      checked: statedFacts(facts, clock.wallMs()),
-      facts: encodeFacts(facts),
-      tokenDigest: tokenDigest(issue.token),
-      nonce: nonce.toString("hex"),
-      recoveryDigest: digestOf(issue.recoveryToken),
-      request: requestRecord({
-        method: "CreateSession",
-        scope: [request.tenantId],
-        requestId: request.requestId,
-        effect: [argumentsOf(request)],
-        isSalted: keyring.writeKey !== undefined && request.attributes.size > 0,
-      }),
-      eventId: randomBase62(22),
-    },
-  };
-}
-
-/** The digest of a token that may not exist. */
-function digestOf(token: string | undefined): string | undefined {
-  return token === undefined ? undefined : tokenDigest(token);
-}
-
-/**
- * Chooses the partition of a new session. An anonymous one has no subject to hash. Its request id
- * takes the subject's place, so that a repeat comes to the partition where its record is.
- */
-export function partitionFor(request: CreateSessionRequest): number {
-  if (request.subject !== "") {
-    return subjectPartition(request.tenantId, request.subject);
-  }
-  return request.requestId === ""
-    ? randomInt(PARTITION_COUNT)
-    : (hashParts(request.tenantId, request.requestId)[0] ?? 0) & (PARTITION_COUNT - 1);
 }
 
 function issueTokens(
@@ -219,48 +121,13 @@ function issueTokens(
 }
 
 /** The first attempt's tokens, or undefined where this caller cannot derive them. */
-function recall(
-  result: Extract<CreateResult, { kind: "created" }>,
-  retrySecret: Buffer,
-  policy: SessionPolicy,
-): Issue | undefined {
+function recall(result: Created, retrySecret: Buffer, policy: SessionPolicy): Issue | undefined {
   if (retrySecret.length === 0) {
     return undefined;
   }
   const nonce = Buffer.from(result.nonce, "hex");
   const issue = issueTokens(result.sessionId, nonce, { retrySecret, policy });
   return tokenDigest(issue.token) === result.tokenDigest ? issue : undefined;
-}
-
-/** The fields of a request that are no facts: they say how to create, not what. */
-type NoFact = "requestId" | "retrySecret" | "lifetime";
-
-type Unmapped = Exclude<keyof CreateSessionRequest, keyof Facts | NoFact>;
-
-/** `Facts`, unless a request has a field that is neither a fact nor said to be none. */
-type FactsOfRequest = [Unmapped] extends [never] ? Facts : { readonly "no fact": Unmapped };
-
-function factsOf(
-  sessionId: string,
-  request: CreateSessionRequest,
-  policy: SessionPolicy,
-): FactsOfRequest {
-  return {
-    sessionId,
-    tenantId: request.tenantId,
-    subject: request.subject,
-    authenticatedAt: request.authenticatedAt,
-    policy: request.policy,
-    clientId: request.clientId,
-    origin: request.origin,
-    device: request.device,
-    bindingPolicy: toWireBindingPolicy(policy.binding),
-    aal: request.aal,
-    amr: request.amr,
-    actor: request.actor,
-    attributes: request.attributes,
-    replacesSessionId: "",
-  };
 }
 
 /** Encodes all that decides the effect. The retry secret does not: it only names the asker. */

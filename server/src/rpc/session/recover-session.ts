@@ -2,7 +2,6 @@ import { randomBytes } from "node:crypto";
 
 import { type RecoverSessionRequest, type RecoverSessionResponse, Session } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
 import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import {
   mintSessionId,
@@ -10,17 +9,22 @@ import {
   parseRecoveryToken,
   tokenDigest,
 } from "../../session/token.js";
-import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
+import { requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { RECOVER_RULES } from "../rules/recovery-rules.js";
-import { toWireBindingPolicy, toWireEnd, toWireOutcome, toWireRevision } from "../wire/convert.js";
-import { encodeFacts, sessionOf, statedFacts } from "../wire/session-codec.js";
+import { toWireEnd, toWireOutcome, toWireRevision } from "../wire/convert.js";
+import { sessionOf } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
-import { countCreation, deviceOf, refuseUnlessCreated } from "./create-session.js";
+import {
+  countCreation,
+  type Created,
+  type NewSession,
+  refuseUnlessCreated,
+  storeNewSession,
+} from "./new-session.js";
 import { allowsRecovery, deriveSuccessor } from "./requested-rotation.js";
 import {
   policyFor,
@@ -81,10 +85,8 @@ export async function recoverSession(
   }
   context.check();
   const recovery = { request, presented, recoveryDigest };
-  const command = toCommand(environment, recovery, restoredFacts(record, request));
-  const result = await environment.store.create({ ...command, audit: context.origin }, () =>
-    context.isAwaited(),
-  );
+  const session = successorOf(environment, recovery, restoredFacts(record, request));
+  const result = await storeNewSession(environment, { ...session, audit: context.origin }, context);
   if (result.kind === "unrecoverable") {
     // Only a refusal that ended a session has an event: a spent token came back.
     if (result.revision !== undefined) {
@@ -93,7 +95,7 @@ export async function recoverSession(
     }
     return refuse(environment, result.outcome, result.end);
   }
-  const created = refuseUnlessCreated(refuseReusedId(result));
+  const created = refuseUnlessCreated(result);
   if (!created.repeated) await environment.rates.countChange(attempt);
   return handOut(environment, recovery, created);
 }
@@ -112,12 +114,12 @@ function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSession
   return { ...last, attributes: Session.decode(restored.facts).attributes };
 }
 
-function toCommand(
+function successorOf(
   environment: SessionEnvironment,
   { request, presented, recoveryDigest }: RequestedRecovery,
   former: Session,
-): CreateCommand {
-  const { tenantId, subject, clientId } = former;
+): NewSession {
+  const { tenantId } = former;
   if (!allowsRecovery(environment, former.policy)) {
     throw new RpcError("RECOVERY_NOT_ALLOWED", "The session's policy does not allow recovery");
   }
@@ -125,20 +127,12 @@ function toCommand(
   const sessionId = mintSessionId(presented.partition);
   const nonce = randomBytes(16);
   const successor = deriveSuccessor({ presented }, sessionId, nonce);
-  const facts: Session = {
-    ...former,
-    sessionId,
-    bindingPolicy: toWireBindingPolicy(policy.binding),
-    replacesSessionId: presented.sessionId,
-  };
   return {
-    ...{ sessionId, tenantId, subject, clientId, policy },
-    device: deviceOf(facts),
-    checked: statedFacts(facts, environment.clock.wallMs()),
-    facts: encodeFacts(facts),
+    facts: { ...former, sessionId, replacesSessionId: presented.sessionId },
+    policy,
+    nonce,
     tokenDigest: tokenDigest(successor.token),
-    nonce: nonce.toString("hex"),
-    recoveryDigest: tokenDigest(successor.recoveryToken),
+    recoveryToken: successor.recoveryToken,
     recovers: { sessionId: presented.sessionId, recoveryDigest },
     request: requestRecord({
       method: "RecoverSession",
@@ -146,15 +140,13 @@ function toCommand(
       requestId: request.requestId,
       effect: request.restoreVersion === 0n ? [] : [String(request.restoreVersion)],
     }),
-    tenantSessionsMax: environment.tenantRules(tenantId)?.maxLiveSessions,
-    eventId: randomBase62(22),
   };
 }
 
 function handOut(
   environment: SessionEnvironment,
   { presented, request }: RequestedRecovery,
-  created: Extract<CreateResult, { kind: "created" }>,
+  created: Created,
 ): RecoverSessionResponse {
   const { counters } = environment;
   countCreation(environment, created);

@@ -40,7 +40,7 @@ export interface CreateCommand extends Audited {
    * Digest of the session that this one takes over from, where that may happen once: for
    * ten minutes no other session is created under it while this one lives.
    */
-  readonly claim?: string;
+  readonly claim?: string | undefined;
   /**
    * The session that this one goes on for, of the same tenant and subject. It must have ended by
    * idleness alone and its window must not be over; then it ends in the same step. The new one
@@ -53,11 +53,13 @@ export interface CreateCommand extends Audited {
    * step; while that ticket holds anything the result is `claimed`, with what it holds. The last
    * use of the session was `unusedMs` ago.
    */
-  readonly imported?: {
-    readonly ticket: string;
-    readonly keepMs: number;
-    readonly unusedMs: number;
-  };
+  readonly imported?:
+    | {
+        readonly ticket: string;
+        readonly keepMs: number;
+        readonly unusedMs: number;
+      }
+    | undefined;
   /** Base of the event ids of evictions. */
   readonly eventId: string;
 }

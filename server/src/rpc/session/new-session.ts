@@ -1,0 +1,143 @@
+import { randomInt } from "node:crypto";
+
+import type { CreateSessionRequest } from "@coatcheck/proto";
+
+import { randomBase62 } from "../../base/random.js";
+import { hashParts, PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
+import { tokenDigest } from "../../session/token.js";
+import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
+import type { CallContext } from "../calls/call-context.js";
+import { refuseReusedId, requestSuperseded } from "../calls/repeatable-call.js";
+import { toWireBindingPolicy } from "../wire/convert.js";
+import { statedFacts, encodeFacts, type Facts } from "../wire/session-codec.js";
+import { RpcError } from "../wire/status.js";
+import type { SessionEnvironment } from "./session-environment.js";
+
+/** The parts of a new session that differ between creation, login, recovery and import. */
+export interface NewSession extends Pick<
+  CreateCommand,
+  "policy" | "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
+> {
+  readonly facts: Omit<Facts, "bindingPolicy">;
+  readonly nonce: Buffer;
+  /** Undefined if the session cannot be recovered. Only its digest is stored. */
+  readonly recoveryToken: string | undefined;
+}
+
+/** A successful creation, or an idempotent retry of one. */
+export type Created = Extract<CreateResult, { kind: "created" }>;
+
+/** Assembles a session and stores it, subject to its policy and its tenant's session cap. */
+export async function storeNewSession(
+  environment: SessionEnvironment,
+  session: NewSession,
+  call: Pick<CallContext, "isAwaited">,
+): Promise<CreateResult> {
+  const { facts, policy, recoveryToken } = session;
+  const command: CreateCommand = {
+    sessionId: facts.sessionId,
+    tenantId: facts.tenantId,
+    subject: facts.subject,
+    clientId: facts.clientId,
+    device: {
+      id: facts.device?.id ?? "",
+      ipAddress: facts.device?.ipAddress ?? "",
+      userAgent: facts.device?.userAgent ?? "",
+    },
+    policy,
+    checked: statedFacts(facts, environment.clock.wallMs()),
+    facts: encodeFacts(
+      Object.assign({}, facts, { bindingPolicy: toWireBindingPolicy(policy.binding) }),
+    ),
+    tokenDigest: session.tokenDigest,
+    nonce: session.nonce.toString("hex"),
+    recoveryDigest: recoveryToken === undefined ? undefined : tokenDigest(recoveryToken),
+    request: session.request,
+    claim: session.claim,
+    recovers: session.recovers,
+    imported: session.imported,
+    tenantSessionsMax: environment.tenantRules(facts.tenantId)?.maxLiveSessions,
+    eventId: randomBase62(22),
+    audit: session.audit,
+  };
+  return await environment.store.create(command, () => call.isAwaited());
+}
+
+/** Counts a session that was created, and those that ended for it. A repeat did neither. */
+export function countCreation(
+  { counters }: SessionEnvironment,
+  { repeated, surplus, evicted }: Created,
+): void {
+  if (repeated) return;
+  counters.countCreated();
+  counters.countEvents(surplus + evicted.length);
+  counters.countEnded("limit-exceeded", surplus + evicted.length);
+}
+
+/** Hands on the creation that happened, now or before; every other result is a failed call. */
+export function refuseUnlessCreated(outcome: CreateResult): Created {
+  const result = refuseReusedId(outcome);
+  switch (result.kind) {
+    case "created":
+      return result;
+    case "limit-reached":
+      throw new RpcError("SESSION_LIMIT_REACHED", "The subject is at its session limit", {
+        metadata: { live_sessions: String(result.liveSessions) },
+      });
+    case "device-full":
+      throw new RpcError("SESSION_LIMIT_REACHED", "The subject's device is at its session limit", {
+        metadata: { live_sessions: String(result.liveSessions), limit: "max_sessions_per_device" },
+      });
+    case "tenant-full":
+      throw new RpcError("TENANT_LIMIT_REACHED", "The tenant is at its cap on live sessions");
+    case "superseded":
+    // Only a login and an import make a claim, and they handle this result themselves.
+    case "claimed":
+      throw requestSuperseded(result.sessionId);
+    // Only a recovery is refused so, and answers it itself.
+    case "unrecoverable":
+      throw new RpcError("INTERNAL", "The authority failed to answer; its log has the cause");
+  }
+}
+
+/**
+ * Chooses the partition of a new session. An anonymous one has no subject to hash. Its request id
+ * takes the subject's place, so that a repeat comes to the partition where its record is.
+ */
+export function partitionFor(request: CreateSessionRequest): number {
+  if (request.subject !== "") {
+    return subjectPartition(request.tenantId, request.subject);
+  }
+  return request.requestId === ""
+    ? randomInt(PARTITION_COUNT)
+    : (hashParts(request.tenantId, request.requestId)[0] ?? 0) & (PARTITION_COUNT - 1);
+}
+
+/** The fields of a request that are no facts: they say how to create, not what. */
+type NoFact = "requestId" | "retrySecret" | "lifetime";
+
+type Unmapped = Exclude<keyof CreateSessionRequest, keyof Facts | NoFact>;
+
+/** `Facts`, unless a request has a field that is neither a fact nor said to be none. */
+type FactsOfRequest = [Unmapped] extends [never]
+  ? NewSession["facts"]
+  : { readonly "no fact": Unmapped };
+
+/** Extracts the session data from a creation request. */
+export function factsOf(sessionId: string, request: CreateSessionRequest): FactsOfRequest {
+  return {
+    sessionId,
+    tenantId: request.tenantId,
+    subject: request.subject,
+    authenticatedAt: request.authenticatedAt,
+    policy: request.policy,
+    clientId: request.clientId,
+    origin: request.origin,
+    device: request.device,
+    aal: request.aal,
+    amr: request.amr,
+    actor: request.actor,
+    attributes: request.attributes,
+    replacesSessionId: "",
+  };
+}
