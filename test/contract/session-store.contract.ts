@@ -11,6 +11,7 @@ import { describeDeviceLimit } from "./facts/device-limit.js";
 import { describeArchive } from "./facts/export-archive.js";
 import { describeFind } from "./facts/find-sessions.js";
 import { describeFollow } from "./facts/follow-session.js";
+import { describeHasRequest } from "./facts/has-request.js";
 import { describeTickets } from "./facts/keep-ticket.js";
 import { describeLargeIndex } from "./facts/large-index.js";
 import { describeList } from "./facts/list-sessions.js";
@@ -56,6 +57,7 @@ export function describeSessionStore(
     describeFollow(fact);
     describeTouch(fact);
     describeRead(fact);
+    describeHasRequest(fact);
     describeList(fact);
     describeFind(fact);
     describeUpdate(fact);

@@ -62,6 +62,8 @@ export interface SessionStore {
     precondition?: Precondition,
     options?: ReadOptions,
   ): Promise<SessionRecord | undefined>;
+  /** True if the partition has an unexpired `RequestRecord` with this key. Writes nothing. */
+  hasRequest(partition: number, key: string): Promise<boolean>;
   /**
    * Returns what a ticket holds after the command: a session id, the empty text where it is void,
    * undefined where there is no ticket. It holds what it was given first, for as long as it is kept.

@@ -66,8 +66,7 @@ import { policyNameAtLogin, termsOf } from "./terms.js";
  * one's behalf, in case that died, and is answered as any late duplicate.
  *
  * A call whose presented token is no longer valid may create nothing, unless it
- * is the repeat of one whose token was. That is asked first, by a question that
- * writes nothing: see `isKnown`.
+ * is the repeat of one whose token was. `isKnown` checks that first.
  */
 
 /** The two sessions of a login. */
@@ -164,24 +163,10 @@ async function present(
   });
 }
 
-/**
- * True if this very login was made before. The store looks a request up before
- * anything else, so revoking a session that does not exist, under the login's key
- * and with arguments that no login has, is refused as a reused request id exactly
- * where the record exists, and changes nothing anywhere where it does not.
- */
-async function isKnown(environment: SessionEnvironment, login: Login): Promise<boolean> {
-  if (login.request === undefined) {
-    return false;
-  }
-  const answer = await environment.store.revoke({
-    sessionId: mintSessionId(partitionOfLogin(login)),
-    presentedDigest: undefined,
-    cause: REPLACED,
-    request: { key: login.request.key, argumentsDigest: "" },
-    eventId: randomBase62(22),
-  });
-  return answer.kind === "request-id-reused";
+/** True if the store has an idempotency record of this login. */
+async function isKnown({ store }: SessionEnvironment, login: Login): Promise<boolean> {
+  if (login.request === undefined) return false;
+  return await store.hasRequest(partitionOfLogin(login), login.request.key);
 }
 
 async function logIn(

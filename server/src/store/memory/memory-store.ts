@@ -21,6 +21,7 @@ import { appendDenied } from "./append-denied.js";
 import { type CreateProgress, createSession } from "./create-session.js";
 import { exportArchive } from "./export-archive.js";
 import { findSessions } from "./find-sessions.js";
+import { hasRequest } from "./has-request.js";
 import { keepTicket } from "./keep-ticket.js";
 import { listSessions } from "./list-sessions.js";
 import { measurePartition } from "./measure-partition.js";
@@ -236,6 +237,7 @@ class ProcessStore implements MemoryStore {
         this.#answer(() =>
           readSession(this.#of(sessionId), sessionId, { ...options, precondition }),
         ),
+      hasRequest: (partition, key) => this.#answer(() => hasRequest(this.#at(partition), key)),
       keepTicket: (command) => this.#answer(() => keepTicket(this.#at(command.partition), command)),
       list: (query) => this.#answer(() => listSessions(this.#ofSubject(query), query)),
       find: (query) => this.#answer(() => findSessions(this.#at(query.partition), query)),

@@ -21,6 +21,7 @@ import { Fitness, UnfitRedisError } from "./doctor/fitness.js";
 import { exportArchive } from "./export-archive.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
 import { findSessions } from "./find-sessions.js";
+import { hasRequest } from "./has-request.js";
 import { keepTicket } from "./keep-ticket.js";
 import { createPlainClient, parseRedisUrl, type RedisCredentials } from "./link/connection.js";
 import { EventMemory } from "./link/event-memory.js";
@@ -274,6 +275,7 @@ class RedisStore implements Store {
       touch: (partition, uses, tenantIds) => touchSessions(link, { partition, uses, tenantIds }),
       read: (sessionId, precondition, options) =>
         readSession(link, sessionId, { ...options, precondition }),
+      hasRequest: (partition, key) => hasRequest(revocations, partition, key),
       keepTicket: (command) => keepTicket(link, command),
       list: (query) => listSessions(link, query),
       find: (query) => findSessions(link, query),

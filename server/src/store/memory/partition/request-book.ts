@@ -56,6 +56,11 @@ export class RequestBook {
     this.#entriesMax = entriesMax;
   }
 
+  /** True if an unexpired record exists under the key. */
+  has(key: string, nowMs: number): boolean {
+    return nowMs < (this.#entries.get(key)?.expiresAtMs ?? -Infinity);
+  }
+
   /** Finds the result of a request; undefined where the request is new. */
   recall(
     request: RequestRecord | undefined,

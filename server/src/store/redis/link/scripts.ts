@@ -26,6 +26,7 @@ export const SCRIPT_NAMES = [
   "export_archive",
   "export_audit",
   "find_sessions",
+  "has_request",
   "keep_ticket",
   "list_sessions",
   "measure_partition",
