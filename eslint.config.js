@@ -53,12 +53,17 @@ const FORBIDDEN_PACKAGES = {
   ],
   "server/src/store/**/*.ts": [
     [CLIENT, "The server never imports the client"],
-    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc"],
+    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and server/src/codec"],
+    [TIMERS, "Take a Clock"],
+  ],
+  "server/src/codec/**/*.ts": [
+    [CLIENT, "The server never imports the client"],
+    [`${GRPC}|${REDIS}`, "codec/ converts data and opens no connections"],
     [TIMERS, "Take a Clock"],
   ],
   "server/src/watch/**/*.ts": [
     [CLIENT, "The server never imports the client"],
-    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc"],
+    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and server/src/codec"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
     [TIMERS, "Take a Clock"],
   ],

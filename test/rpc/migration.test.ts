@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { type Authority, createAuthority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
-import { floorMillis, millisToDuration, millisToTimestamp } from "#server/rpc/wire/convert.js";
+import { floorMillis, millisToDuration, millisToTimestamp } from "#server/codec/convert.js";
 import { partitionOf } from "#server/session/partition.js";
 import type { Store } from "#server/store/store.js";
 import { createSessionClient } from "@coatcheck/client";

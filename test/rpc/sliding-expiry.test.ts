@@ -2,7 +2,7 @@
 
 import { systemClock } from "#client/base/clock.js";
 import { type Authority, createAuthority } from "#server/authority/create-authority.js";
-import { floorMillis } from "#server/rpc/wire/convert.js";
+import { floorMillis } from "#server/codec/convert.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";

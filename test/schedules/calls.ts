@@ -1,5 +1,5 @@
 import type { RevokeReply } from "#client/transport/transport.js";
-import { encodeFacts } from "#server/rpc/wire/session-codec.js";
+import { encodeFacts } from "#server/codec/session-codec.js";
 import { DEFAULT_POLICY } from "#server/session/policy.js";
 import type { Revision } from "#server/session/revision.js";
 import type { CreateCommand } from "#server/store/commands/create-session.js";

@@ -1,7 +1,7 @@
 import { Session } from "@coatcheck/proto";
 import { z } from "zod";
 
-import { keyIdOf, openFacts } from "../rpc/wire/encrypted-facts.js";
+import { keyIdOf, openFacts } from "../codec/encrypted-facts.js";
 import type { Keyring } from "../session/cipher.js";
 import type { SessionRecord } from "../store/commands/session-record.js";
 import { nameOf } from "./audit-line.js";

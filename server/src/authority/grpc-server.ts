@@ -2,6 +2,7 @@ import { AdminServiceService } from "@coatcheck/proto";
 import { Server } from "@grpc/grpc-js";
 
 import { Turns } from "../base/turns.js";
+import { encryptingStore } from "../codec/encrypting-store.js";
 import { createAdminService } from "../rpc/admin/admin-service.js";
 import { readable } from "../rpc/admission/readable.js";
 import { refuseStrangers } from "../rpc/calls/refuse-strangers.js";
@@ -14,7 +15,6 @@ import {
 } from "../rpc/revocation/revocation-service.js";
 import type { SessionEnvironment } from "../rpc/session/session-environment.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
-import { encryptingStore } from "../rpc/wire/encrypting-store.js";
 import type { AuthorityOptions } from "./authority.js";
 import { grpcOptions } from "./grpc-options.js";
 import type { AuthorityParts } from "./parts.js";

@@ -27,3 +27,16 @@ export class StoreBehindError extends Error {
 export class UnsupportedSchemaError extends Error {
   override readonly name = "UnsupportedSchemaError";
 }
+
+/** No configured key decrypts a session's attributes. Nothing was applied. */
+export class KeyUnavailableError extends Error {
+  override readonly name = "KeyUnavailableError";
+  readonly sessionId: string;
+  readonly keyId: string;
+
+  constructor(sessionId: string, keyId: string) {
+    super("Cannot decrypt the session's attributes");
+    this.sessionId = sessionId;
+    this.keyId = keyId;
+  }
+}

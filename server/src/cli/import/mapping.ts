@@ -1,6 +1,6 @@
 import { ForeignSession, type Timestamp } from "@coatcheck/proto";
 
-import { millisToDuration, millisToTimestamp } from "../../rpc/wire/convert.js";
+import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
 import type { ForeignRecord } from "../../store/redis/foreign/foreign-redis.js";
 import { type Fields, fieldsOf, instantAt, nameAt, textAt } from "./fields.js";
 import { type Format, FORMATS } from "./formats.js";

@@ -25,8 +25,8 @@ import {
 import { systemClock } from "../../base/clock.js";
 import { isLoopback } from "../../base/listen-address.js";
 import { sleep } from "../../base/sleep.js";
+import { ceilMillis } from "../../codec/convert.js";
 import { readServiceKeySource } from "../../configuration/environment/read-environment.js";
-import { ceilMillis } from "../../rpc/wire/convert.js";
 import {
   CertificateError,
   readCertificates,

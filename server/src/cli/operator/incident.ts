@@ -5,8 +5,8 @@ import {
 } from "@coatcheck/proto";
 import { type Command, InvalidArgumentError } from "commander";
 
+import { millisToDuration } from "../../codec/convert.js";
 import { parseDuration } from "../../configuration/duration.js";
-import { millisToDuration } from "../../rpc/wire/convert.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Operator, Runner } from "./operator.js";

@@ -12,7 +12,7 @@ import {
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { systemClock } from "../../base/clock.js";
-import { millisToTimestamp } from "../../rpc/wire/convert.js";
+import { millisToTimestamp } from "../../codec/convert.js";
 import { parseCount, parseMoment } from "./audit.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";

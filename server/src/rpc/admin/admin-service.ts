@@ -5,6 +5,13 @@ import {
   type ListAuditEventsRequest,
 } from "@coatcheck/proto";
 
+import {
+  ceilMillis,
+  millisToDuration,
+  millisToTimestamp,
+  toWireOutcome,
+  toWireRevision,
+} from "../../codec/convert.js";
 import type { Keyring } from "../../session/cipher.js";
 import type { ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
@@ -14,13 +21,6 @@ import type { CallEnvironment } from "../calls/call-environment.js";
 import { unary } from "../calls/unary.js";
 import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
-import {
-  ceilMillis,
-  millisToDuration,
-  millisToTimestamp,
-  toWireOutcome,
-  toWireRevision,
-} from "../wire/convert.js";
 import { batchRevokeSessions } from "./batch-revoke-sessions.js";
 import { findSessions } from "./find-sessions.js";
 import { listAuditEvents } from "./list-audit-events.js";

@@ -5,6 +5,7 @@ import {
 } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { toWireRevision } from "../../codec/convert.js";
 import { partitionOf } from "../../session/partition.js";
 import { laterRevision, type Revision } from "../../session/revision.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
@@ -15,7 +16,6 @@ import { preconditionOf } from "../calls/precondition.js";
 import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { BATCH_REVOKE_RULES } from "../rules/termination-rules.js";
-import { toWireRevision } from "../wire/convert.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import type { RevokingEnvironment } from "./revoke-all-sessions.js";
 

@@ -5,6 +5,10 @@ import {
   SessionState,
 } from "@coatcheck/proto";
 
+import { encodeAsked, hasAsked } from "../../codec/asked-facts.js";
+import { ceilMillis } from "../../codec/convert.js";
+import { openFacts } from "../../codec/encrypted-facts.js";
+import { sessionOf } from "../../codec/session-codec.js";
 import type { Keyring } from "../../session/cipher.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
@@ -12,10 +16,6 @@ import type { SessionStore } from "../../store/session-store.js";
 import type { CallContext } from "../calls/call-context.js";
 import { FIND_RULES } from "../rules/admin-rules.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { encodeAsked, hasAsked } from "../wire/asked-facts.js";
-import { ceilMillis } from "../wire/convert.js";
-import { openFacts } from "../wire/encrypted-facts.js";
-import { sessionOf } from "../wire/session-codec.js";
 
 /*
  * FindSessions walks over every session there is, one partition after the other, because an index

@@ -1,5 +1,12 @@
 import type { AuditEvent, ListAuditEventsRequest, ListAuditEventsResponse } from "@coatcheck/proto";
 
+import {
+  floorMillis,
+  millisToTimestamp,
+  toWireEntity,
+  toWireReason,
+  toWireRevision,
+} from "../../codec/convert.js";
 import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.js";
 import {
   AUDIT_LOOK_MAX,
@@ -12,13 +19,6 @@ import {
 import type { CallContext } from "../calls/call-context.js";
 import { LIST_AUDIT_RULES } from "../rules/admin-rules.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
-import {
-  floorMillis,
-  millisToTimestamp,
-  toWireEntity,
-  toWireReason,
-  toWireRevision,
-} from "../wire/convert.js";
 
 /*
  * ListAuditEvents makes one list of three streams in each of sixteen partitions, newest first.

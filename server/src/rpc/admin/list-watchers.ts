@@ -1,12 +1,12 @@
 import type { ListWatchersRequest, ListWatchersResponse, Watcher } from "@coatcheck/proto";
 
+import { millisToDuration, toWireRevision } from "../../codec/convert.js";
 import type { WatcherRegistry } from "../../watch/stream/watcher-registry.js";
 import { instanceKey, type WatcherIdentity } from "../../watch/stream/watcher-state.js";
 import type { SyncedInstance, SyncedInstances } from "../../watch/sync/synced-instances.js";
 import type { RevocationHub } from "../../watch/tail/revocation-hub.js";
 import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../rules/admin-rules.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { millisToDuration, toWireRevision } from "../wire/convert.js";
 
 /** The parts that ListWatchers reads. */
 export interface WatchersEnvironment {

@@ -5,6 +5,7 @@ import {
   RevocationReason,
 } from "@coatcheck/proto";
 
+import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import {
   addCounts,
@@ -17,7 +18,6 @@ import {
 } from "../../store/statistics.js";
 import type { Store } from "../../store/store.js";
 import type { CallContext } from "../calls/call-context.js";
-import { millisToDuration, millisToTimestamp } from "../wire/convert.js";
 
 /*
  * Adds up the statistics of the partitions for GetStats. A subject is in one partition, so their

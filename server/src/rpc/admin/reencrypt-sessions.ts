@@ -1,5 +1,6 @@
 import type { ReencryptSessionsRequest, ReencryptSessionsResponse } from "@coatcheck/proto";
 
+import { resealFacts } from "../../codec/encrypted-facts.js";
 import type { Keyring } from "../../session/cipher.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { EarlierFacts } from "../../store/commands/session-record.js";
@@ -7,7 +8,6 @@ import type { SessionStore } from "../../store/session-store.js";
 import type { CallContext } from "../calls/call-context.js";
 import { REENCRYPT_RULES } from "../rules/admin-rules.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { resealFacts } from "../wire/encrypted-facts.js";
 import { formatPageToken, parsePageToken } from "./find-sessions.js";
 
 /*

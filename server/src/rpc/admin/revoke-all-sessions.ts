@@ -4,6 +4,7 @@ import {
   type RevokeAllSessionsResponse,
 } from "@coatcheck/proto";
 
+import { toWireRevision } from "../../codec/convert.js";
 import type { RevocationReason } from "../../session/outcome.js";
 import type { SessionStore } from "../../store/session-store.js";
 import type { CallContext } from "../calls/call-context.js";
@@ -11,7 +12,6 @@ import { cutEverywhere } from "../calls/every-partition.js";
 import type { RevocationWaits } from "../calls/revocation-waits.js";
 import { REVOKE_ALL_RULES } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
-import { toWireRevision } from "../wire/convert.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 
 /** The parts that end sessions. */

@@ -1,6 +1,7 @@
 import type { SetIncidentModeRequest, SetIncidentModeResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { ceilMillis, millisToTimestamp } from "../../codec/convert.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../../store/incident.js";
 import type { Store } from "../../store/store.js";
 import { INCIDENT_HEARD_WITHIN_MS } from "../../watch/tail/incident-board.js";
@@ -8,7 +9,6 @@ import type { CallContext } from "../calls/call-context.js";
 import { inEveryPartition } from "../calls/every-partition.js";
 import { incidentRules } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
-import { ceilMillis, millisToTimestamp } from "../wire/convert.js";
 import { effectiveWithinMs, toEffectiveWithin } from "../wire/effective-within.js";
 
 /** The parts that SetIncidentMode works with. */

@@ -12,6 +12,7 @@ import {
   type Timestamp,
 } from "@coatcheck/proto";
 
+import { floorMillis } from "../../codec/convert.js";
 import {
   creationTicket,
   exchangeTicket,
@@ -40,7 +41,6 @@ import {
   type SessionEnvironment,
 } from "../session/session-environment.js";
 import { CREATION_ALLOWANCE_MS, termsOf } from "../session/terms.js";
-import { floorMillis } from "../wire/convert.js";
 
 /*
  * ImportSessions, and the reason that each session is imported once.

@@ -1,12 +1,12 @@
 import type { Clock } from "../../base/clock.js";
 import type { Caller } from "../../callers/caller.js";
+import { fromWireRevision } from "../../codec/convert.js";
 import type { Revision } from "../../session/revision.js";
 import type { WatcherIdentity } from "../../watch/stream/watcher-state.js";
 import { createTenantFilter, type TenantFilter } from "../../watch/tail/tenant-filter.js";
 import { tenantsToWatch } from "../admission/authorization.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { type PositionedRequest, RECEIVER_RULES } from "../rules/revocation-rules.js";
-import { fromWireRevision } from "../wire/convert.js";
 import { RpcError } from "../wire/status.js";
 
 /*

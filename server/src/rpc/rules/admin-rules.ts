@@ -10,9 +10,9 @@ import {
   type SetIncidentModeRequest,
 } from "@coatcheck/proto";
 
+import { ceilMillis } from "../../codec/convert.js";
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
 import { STATISTICS_DAYS_MAX } from "../../store/statistics.js";
-import { ceilMillis } from "../wire/convert.js";
 import {
   duration,
   freeText,

@@ -1,8 +1,8 @@
 import type { Duration, Revision, Timestamp } from "@coatcheck/proto";
 
+import { floorMillis } from "../../codec/convert.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import { parseSessionId } from "../../session/token.js";
-import { floorMillis } from "../wire/convert.js";
 import { RpcError } from "../wire/status.js";
 
 /*

@@ -3,6 +3,8 @@ import { randomBytes } from "node:crypto";
 import { type RotateSessionResponse, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { millisToDuration, toWireOutcome, toWireRevision } from "../../codec/convert.js";
+import { sessionOf } from "../../codec/session-codec.js";
 import type { ValidationOutcome } from "../../session/outcome.js";
 import { keyDigest, subjectPartition } from "../../session/partition.js";
 import { mintSessionId, tokenDigest } from "../../session/token.js";
@@ -14,8 +16,6 @@ import type { RevocationCause } from "../../store/commands/revocation-cause.js";
 import type { ValidateReply } from "../../store/commands/validate-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { millisToDuration, toWireOutcome, toWireRevision } from "../wire/convert.js";
-import { sessionOf } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
 import {
   countCreation,

@@ -2,6 +2,8 @@ import { randomBytes } from "node:crypto";
 
 import { type CreateSessionResponse, CreateSessionRequest } from "@coatcheck/proto";
 
+import { toWireRevision } from "../../codec/convert.js";
+import { sessionOf, sortedAttributes } from "../../codec/session-codec.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import {
   deriveRecoverySecret,
@@ -15,8 +17,6 @@ import {
 import type { CallContext } from "../calls/call-context.js";
 import { requestRecord, requestSuperseded } from "../calls/repeatable-call.js";
 import { refuseDeniedNames } from "../rules/attribute-names.js";
-import { toWireRevision } from "../wire/convert.js";
-import { sessionOf, sortedAttributes } from "../wire/session-codec.js";
 import {
   countCreation,
   type Created,

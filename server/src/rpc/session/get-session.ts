@@ -6,11 +6,11 @@ import {
 } from "@coatcheck/proto";
 
 import type { Caller } from "../../callers/caller.js";
+import { millisToTimestamp } from "../../codec/convert.js";
+import { sessionOf, usageOf } from "../../codec/session-codec.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { GET_RULES } from "../rules/session-rules.js";
-import { millisToTimestamp } from "../wire/convert.js";
-import { sessionOf, usageOf } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 

@@ -3,13 +3,13 @@ import { randomInt } from "node:crypto";
 import type { CreateSessionRequest } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { toWireBindingPolicy } from "../../codec/convert.js";
+import { statedFacts, encodeFacts, type Facts } from "../../codec/session-codec.js";
 import { hashParts, PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { refuseReusedId, requestSuperseded } from "../calls/repeatable-call.js";
-import { toWireBindingPolicy } from "../wire/convert.js";
-import { statedFacts, encodeFacts, type Facts } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 

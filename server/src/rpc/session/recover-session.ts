@@ -2,6 +2,8 @@ import { randomBytes } from "node:crypto";
 
 import { type RecoverSessionRequest, type RecoverSessionResponse, Session } from "@coatcheck/proto";
 
+import { toWireEnd, toWireOutcome, toWireRevision } from "../../codec/convert.js";
+import { sessionOf } from "../../codec/session-codec.js";
 import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import {
   mintSessionId,
@@ -15,8 +17,6 @@ import { preconditionOf } from "../calls/precondition.js";
 import { requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { RECOVER_RULES } from "../rules/recovery-rules.js";
-import { toWireEnd, toWireOutcome, toWireRevision } from "../wire/convert.js";
-import { sessionOf } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
 import {
   countCreation,

@@ -1,5 +1,6 @@
 import { RotateSessionRequest, type RotateSessionResponse, type Session } from "@coatcheck/proto";
 
+import { toWireEnd, toWireOutcome, toWireRevision } from "../../codec/convert.js";
 import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import {
@@ -11,7 +12,6 @@ import {
 } from "../../session/token.js";
 import type { RequestRecord } from "../../store/commands/request.js";
 import { requestRecord } from "../calls/repeatable-call.js";
-import { toWireEnd, toWireOutcome, toWireRevision } from "../wire/convert.js";
 import { policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
 /*

@@ -5,6 +5,7 @@ import {
 } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { toWireRevision } from "../../codec/convert.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
 import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-session.js";
 import type { CallContext } from "../calls/call-context.js";
@@ -12,9 +13,8 @@ import { preconditionOf } from "../calls/precondition.js";
 import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { REVOKE_RULES } from "../rules/termination-rules.js";
-import { toWireRevision } from "../wire/convert.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
-import { type SessionEnvironment } from "./session-environment.js";
+import type { SessionEnvironment } from "./session-environment.js";
 
 /** A session to end, by its id or by a token of it. */
 interface Target {

@@ -1,6 +1,7 @@
 import type { RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { toWireRevision } from "../../codec/convert.js";
 import { subjectPartition } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
@@ -12,10 +13,9 @@ import { tooManyCutoffs } from "../calls/every-partition.js";
 import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { REVOKE_SUBJECT_RULES } from "../rules/termination-rules.js";
-import { toWireRevision } from "../wire/convert.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import { RpcError } from "../wire/status.js";
-import { type SessionEnvironment } from "./session-environment.js";
+import type { SessionEnvironment } from "./session-environment.js";
 
 // Ten sessions a batch: 100,000 of one device. More is a runaway issuer, and the repeat with the
 // same request id goes on where this call stopped.

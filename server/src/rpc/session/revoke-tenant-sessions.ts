@@ -4,10 +4,10 @@ import {
   type RevokeTenantSessionsResponse,
 } from "@coatcheck/proto";
 
+import { encodeAsked } from "../../codec/asked-facts.js";
+import { ceilMillis, toWireRevision } from "../../codec/convert.js";
 import type { CallContext } from "../calls/call-context.js";
 import { cutEverywhere } from "../calls/every-partition.js";
-import { encodeAsked } from "../wire/asked-facts.js";
-import { ceilMillis, toWireRevision } from "../wire/convert.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import { estimateSessions, type SessionEstimate } from "./estimate-sessions.js";
 import type { SessionEnvironment } from "./session-environment.js";

@@ -3,14 +3,14 @@ import { randomBytes } from "node:crypto";
 import { type RotateSessionRequest, type RotateSessionResponse, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { millisToDuration, toWireOutcome, toWireRevision } from "../../codec/convert.js";
+import { statedFacts, encodeFacts, sessionOf } from "../../codec/session-codec.js";
 import { tokenDigest } from "../../session/token.js";
 import type { Precondition } from "../../store/commands/precondition.js";
 import type { RotateCommand, RotateResult } from "../../store/commands/rotate-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { refuseReusedId, requestSuperseded } from "../calls/repeatable-call.js";
-import { millisToDuration, toWireOutcome, toWireRevision } from "../wire/convert.js";
-import { statedFacts, encodeFacts, sessionOf } from "../wire/session-codec.js";
 import {
   allowsRecovery,
   deriveSuccessor,

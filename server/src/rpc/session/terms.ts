@@ -6,11 +6,11 @@ import type {
   SessionLifetime,
 } from "@coatcheck/proto";
 
+import { floorMillis } from "../../codec/convert.js";
+import { statedFacts } from "../../codec/session-codec.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import { dateFacts, evaluateRequirements } from "../../session/rules/checks.js";
 import { invalidField } from "../rules/field-rules.js";
-import { floorMillis } from "../wire/convert.js";
-import { statedFacts } from "../wire/session-codec.js";
 import { policyFor, policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
 /**

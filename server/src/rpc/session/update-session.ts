@@ -1,6 +1,8 @@
 import { Session, type UpdateSessionRequest, type UpdateSessionResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { toWireRevision } from "../../codec/convert.js";
+import { encodeFacts, sessionOf, sortedAttributes } from "../../codec/session-codec.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
 import type { CallContext } from "../calls/call-context.js";
@@ -9,8 +11,6 @@ import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
 import { refuseDeniedNames } from "../rules/attribute-names.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { ATTRIBUTES_BOUND, attributesFit, UPDATE_RULES } from "../rules/session-rules.js";
-import { toWireRevision } from "../wire/convert.js";
-import { encodeFacts, sessionOf, sortedAttributes } from "../wire/session-codec.js";
 import { RpcError } from "../wire/status.js";
 import { sessionNotFound } from "./get-session.js";
 import {

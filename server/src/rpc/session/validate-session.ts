@@ -4,6 +4,9 @@ import {
   TouchMode,
 } from "@coatcheck/proto";
 
+import { floorMillis, fromWireRevision } from "../../codec/convert.js";
+import { opened } from "../../codec/encrypted-facts.js";
+import { sessionOf } from "../../codec/session-codec.js";
 import { partitionOf } from "../../session/partition.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
 import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.js";
@@ -11,9 +14,6 @@ import { tenantsToWatch } from "../admission/authorization.js";
 import type { CallContext } from "../calls/call-context.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { VALIDATE_RULES } from "../rules/session-rules.js";
-import { floorMillis, fromWireRevision } from "../wire/convert.js";
-import { opened } from "../wire/encrypted-facts.js";
-import { sessionOf } from "../wire/session-codec.js";
 import {
   encodeFollowedReply,
   encodeMalformedReply,

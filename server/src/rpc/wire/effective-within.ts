@@ -1,6 +1,6 @@
 import type { Duration } from "@coatcheck/proto";
 
-import { millisToDuration } from "./convert.js";
+import { millisToDuration } from "../../codec/convert.js";
 
 /*
  * Computes the time after which no cache accepts what was revoked.

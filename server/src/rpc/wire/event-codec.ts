@@ -11,10 +11,6 @@ import {
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
 
-import type { EventTarget, RevocationEvent } from "../../session/event.js";
-import type { SyncAnswer } from "../../watch/sync/answer-sync.js";
-import type { Coverage } from "../../watch/tail/tenant-filter.js";
-import type { EventRange, ResetReason, WatchCodec } from "../../watch/tail/watch-codec.js";
 import {
   millisToDuration,
   millisToTimestamp,
@@ -22,7 +18,11 @@ import {
   toWireReason,
   toWireRevision,
   toWireTrigger,
-} from "./convert.js";
+} from "../../codec/convert.js";
+import type { EventTarget, RevocationEvent } from "../../session/event.js";
+import type { SyncAnswer } from "../../watch/sync/answer-sync.js";
+import type { Coverage } from "../../watch/tail/tenant-filter.js";
+import type { EventRange, ResetReason, WatchCodec } from "../../watch/tail/watch-codec.js";
 
 /*
  * Encodes what the watch tells its clients.

@@ -1,5 +1,5 @@
+import { fromWireEntity, fromWireReason, toWireReason } from "../../codec/convert.js";
 import type { RevocationCause } from "../../store/commands/revocation-cause.js";
-import { fromWireEntity, fromWireReason, toWireReason } from "./convert.js";
 
 /** The fields that every revoking request has for its cause. */
 interface CauseFields {

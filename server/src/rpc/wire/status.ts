@@ -8,13 +8,14 @@ import {
 } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status as GrpcCode } from "@grpc/grpc-js";
 
+import { millisToDuration } from "../../codec/convert.js";
 import {
   StoreBehindError,
   StoreFullError,
   StoreUnavailableError,
   UnsupportedSchemaError,
+  KeyUnavailableError,
 } from "../../store/store-error.js";
-import { millisToDuration } from "./convert.js";
 
 /*
  * Turns errors into gRPC statuses. Nothing else does.
@@ -123,6 +124,15 @@ export function toRpcError(error: unknown): RpcError {
 function fromStore(error: unknown): RpcError | undefined {
   if (error instanceof StoreUnavailableError) {
     return error.applied === "no" ? storeUnavailable() : storeOutcomeUnknown();
+  }
+  if (error instanceof KeyUnavailableError) {
+    return new RpcError(
+      "KEY_UNAVAILABLE",
+      "No key of this replica opens the session's attributes",
+      {
+        metadata: { session_id: error.sessionId, key_id: error.keyId },
+      },
+    );
   }
   if (error instanceof StoreFullError) {
     return new RpcError("STORE_FULL", "The session store has no room for a new session");

@@ -1,15 +1,15 @@
 import { SessionState, ValidateSessionResponse } from "@coatcheck/proto";
 
-import type { Revision } from "../../session/revision.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { ValidateReply } from "../../store/commands/validate-session.js";
 import {
   millisToDuration,
   splitMillis,
   toWireEnd,
   toWireOutcome,
   toWireRevision,
-} from "./convert.js";
+} from "../../codec/convert.js";
+import type { Revision } from "../../session/revision.js";
+import type { SessionRecord } from "../../store/commands/session-record.js";
+import type { ValidateReply } from "../../store/commands/validate-session.js";
 import { putVarint, varintBytes } from "./varint.js";
 
 /*

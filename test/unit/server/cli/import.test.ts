@@ -1,6 +1,6 @@
 import { Importer } from "#server/cli/import/importer.js";
 import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
-import { millisToTimestamp } from "#server/rpc/wire/convert.js";
+import { millisToTimestamp } from "#server/codec/convert.js";
 import { type ForeignSession, ImportOutcome, ImportResult } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";

@@ -1,5 +1,5 @@
-import { millisToDuration, toWireRevision } from "#server/rpc/wire/convert.js";
-import { encodeFacts, sessionOf } from "#server/rpc/wire/session-codec.js";
+import { millisToDuration, toWireRevision } from "#server/codec/convert.js";
+import { encodeFacts, sessionOf } from "#server/codec/session-codec.js";
 import {
   encodeMalformedReply,
   encodeValidateReply,

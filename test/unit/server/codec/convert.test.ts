@@ -7,7 +7,7 @@ import {
   toWireOutcome,
   toWireReason,
   toWireTrigger,
-} from "#server/rpc/wire/convert.js";
+} from "#server/codec/convert.js";
 import type { ValidationOutcome } from "#server/session/outcome.js";
 import {
   BindingMode,
@@ -18,7 +18,7 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { membersOf, nameOf } from "../../../../support/wire-enums.js";
+import { membersOf, nameOf } from "../../../support/wire-enums.js";
 
 // Two names exchanged in a table stay a table that compiles, and a round trip through it stays
 // whole. So each number is held against its name in the contract.

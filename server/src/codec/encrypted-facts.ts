@@ -1,9 +1,9 @@
 import { Session } from "@coatcheck/proto";
 
-import { decrypt, encrypt, type Keyring } from "../../session/cipher.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
+import { decrypt, encrypt, type Keyring } from "../session/cipher.js";
+import type { SessionRecord } from "../store/commands/session-record.js";
+import { KeyUnavailableError } from "../store/store-error.js";
 import { encodeFacts } from "./session-codec.js";
-import { RpcError } from "./status.js";
 
 /*
  * Facts whose attributes are encrypted (S-58). They are still a `Session`, to be decoded and
@@ -63,7 +63,7 @@ export function openFacts(
   return plain && Buffer.concat([rest, plain]);
 }
 
-/** Opens the facts of a record, or throws KEY_UNAVAILABLE. */
+/** Opens the facts of a record, or throws `KeyUnavailableError`. */
 export function opened<Record extends Stored>(
   keyring: Keyring,
   record: Record,
@@ -75,10 +75,8 @@ export function opened<Record extends Stored>(
 }
 
 /** The refusal of a session whose attributes no key opens. */
-export function keyUnavailable({ sessionId, facts }: Stored): RpcError {
-  return new RpcError("KEY_UNAVAILABLE", "No key of this replica opens the session's attributes", {
-    metadata: { session_id: sessionId, key_id: keyIdOf(facts) ?? "" },
-  });
+export function keyUnavailable({ sessionId, facts }: Stored): KeyUnavailableError {
+  return new KeyUnavailableError(sessionId, keyIdOf(facts) ?? "");
 }
 
 /** Returns stored facts as they would be written now: the very same if they are, undefined if no key opens them. */

@@ -1,16 +1,16 @@
 import { Session } from "@coatcheck/proto";
 
-import type { Keyring } from "../../session/cipher.js";
-import type { RotateCommand } from "../../store/commands/rotate-session.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { SessionStore } from "../../store/session-store.js";
-import { StoreUnavailableError } from "../../store/store-error.js";
-import { bindTraces } from "../../tracing/active-traces.js";
+import type { Keyring } from "../session/cipher.js";
+import type { RotateCommand } from "../store/commands/rotate-session.js";
+import type { SessionRecord } from "../store/commands/session-record.js";
+import type { SessionStore } from "../store/session-store.js";
+import { StoreUnavailableError } from "../store/store-error.js";
+import { bindTraces } from "../tracing/active-traces.js";
 import { keyUnavailable, opened, openFacts, sealFacts } from "./encrypted-facts.js";
 
 /**
  * Wraps a store so that attributes are encrypted on their way in and decrypted on their way out:
- * no handler can forget it. A read that no key opens rejects with KEY_UNAVAILABLE.
+ * no handler can forget it. A read that no key opens rejects with `KeyUnavailableError`.
  *
  * Validations and searches show facts as they are stored, and their handlers open them: one
  * session without a key must not fail the others of a batch, and a follower needs none.

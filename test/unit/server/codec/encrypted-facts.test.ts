@@ -1,7 +1,7 @@
 import { createSecretKey } from "node:crypto";
 
-import { openFacts, sealFacts } from "#server/rpc/wire/encrypted-facts.js";
-import { encodeFacts } from "#server/rpc/wire/session-codec.js";
+import { openFacts, sealFacts } from "#server/codec/encrypted-facts.js";
+import { encodeFacts } from "#server/codec/session-codec.js";
 import { Session } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 

@@ -1,7 +1,7 @@
 import { Session, SessionState, type SessionUsage } from "@coatcheck/proto";
 
-import type { StatedFacts } from "../../session/rules/checks.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
+import type { StatedFacts } from "../session/rules/checks.js";
+import type { SessionRecord } from "../store/commands/session-record.js";
 import { floorMillis, millisToDuration, millisToTimestamp, toWireEnd } from "./convert.js";
 
 /*

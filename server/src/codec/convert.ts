@@ -17,9 +17,9 @@ import type {
   RotationTrigger,
   SessionEnd,
   ValidationOutcome,
-} from "../../session/outcome.js";
-import type { BindingMode, SessionPolicy } from "../../session/policy.js";
-import type { Revision } from "../../session/revision.js";
+} from "../session/outcome.js";
+import type { BindingMode, SessionPolicy } from "../session/policy.js";
+import type { Revision } from "../session/revision.js";
 
 const OUTCOMES: Readonly<Record<ValidationOutcome, WireOutcome>> = {
   valid: WireOutcome.VALID,
