@@ -8,10 +8,9 @@ import { VARIABLES, type VariableDefinition } from "#server/configuration/enviro
 import { fileKeyOf, formatLimit, LIMIT_NAMES, LIMITS } from "#server/configuration/limits.js";
 import { policySchema } from "#server/configuration/policy-schema.js";
 import { callerSchema, tenantSchema } from "#server/configuration/schema.js";
-import { ACCESS } from "#server/rpc/admission/authorization.js";
+import { RPC_METHODS as ACCESS, SHEDDING_CLASS_OF } from "#server/rpc/admission/methods.js";
 import {
   CALLER_SHARES,
-  SHEDDING_CLASS_OF,
   SHEDDING_CLASSES,
   SHEDDING_SHARES,
 } from "#server/rpc/admission/shedding-order.js";

@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 
 import { type Authority, createAuthority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
-import type { MethodName } from "#server/rpc/admission/authorization.js";
+import type { MethodName } from "#server/rpc/admission/methods.js";
 import {
   AdminServiceService,
   type AuditEvent,

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { type Authority, createAuthority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { ROLES } from "#server/callers/caller.js";
-import { ACCESS, accessOf, type MethodName } from "#server/rpc/admission/authorization.js";
+import { RPC_METHODS, methodAt, type MethodName } from "#server/rpc/admission/methods.js";
 import {
   AdminServiceService,
   BatchRevokeSessionsRequest,
@@ -124,14 +124,14 @@ afterAll(async () => {
 
 describe("the table of methods and roles", () => {
   it("has a row for every method of the contract and no other", () => {
-    expect(Object.keys(ACCESS).sort()).toEqual([...NAMES].sort());
+    expect(Object.keys(RPC_METHODS).sort()).toEqual([...NAMES].sort());
     for (const name of NAMES) {
-      expect(accessOf(METHODS[name].path)).toBe(ACCESS[name]);
+      expect(methodAt(METHODS[name].path)).toBe(RPC_METHODS[name]);
     }
   });
 
   it("opens every method to somebody and none to everybody", () => {
-    for (const { roles } of Object.values(ACCESS)) {
+    for (const { roles } of Object.values(RPC_METHODS)) {
       expect(roles.length).toBeGreaterThan(0);
       expect(new Set<string>(roles).size).toBeLessThan(ROLES.length);
     }
@@ -143,8 +143,8 @@ describe("the table of methods and roles", () => {
 
     const table = NAMES.map((name) => [
       name.charAt(0).toUpperCase() + name.slice(1),
-      ACCESS[name].roles.join(", "),
-      ACCESS[name].tenants,
+      RPC_METHODS[name].roles.join(", "),
+      RPC_METHODS[name].tenants,
     ]);
     expect(shown.map(([, ...cells]) => cells).sort()).toEqual(table.sort());
   });
@@ -157,7 +157,7 @@ describe("the table of methods and roles", () => {
 
 describe("a call", () => {
   it.each(CELLS)("%s by %s with a tenant that is a %s", async (method, role, tenant) => {
-    const row = ACCESS[method];
+    const row = RPC_METHODS[method];
     const isDeployment = row.tenants === "deployment";
     // A call about every tenant matches a caller of every tenant and no other.
     const scope = isDeployment && tenant === "match" ? "all" : "acme";
@@ -188,12 +188,12 @@ describe("a call", () => {
   const LOOKALIKES = ["", "ACME", "Acme", " acme", "acme ", "acme\0", "acme\n", "acme,globex", "*",
     "\u0430cme", "acm\u0065\u0301", "\uff41cme", "ac\u200dme", "acme\ufffd", "__proto__"]; // prettier-ignore
   const NAMING = NAMES.filter((name) =>
-    ["field", "optional", "filter"].includes(ACCESS[name].tenants),
+    ["field", "optional", "filter"].includes(RPC_METHODS[name].tenants),
   );
 
   it.each(NAMING)("%s of a tenant that only looks like the caller's is refused", async (method) => {
     const request = await requestFor(method, "acme");
-    const role = ACCESS[method].roles[0] ?? "none";
+    const role = RPC_METHODS[method].roles[0] ?? "none";
 
     // No tenant at all in a filter means all that are the caller's, as tested above.
     for (const lookalike of LOOKALIKES) {

@@ -1,9 +1,9 @@
 import { randomInt } from "node:crypto";
 
 import { RpcError } from "../wire/status.js";
+import { SHEDDING_CLASS_OF } from "./methods.js";
 import {
   CALLER_SHARES,
-  SHEDDING_CLASS_OF,
   SHEDDING_CLASSES,
   SHEDDING_SHARES,
   type SheddingClass,

@@ -3,7 +3,8 @@
  * their order. Calls that only show something go first. Calls that end a session go last,
  * and only where nothing fits any more.
  *
- * Two rows need a reason. A Sync is shed after the validations, because it renews the lease
+ * Two rows of methods.ts need a reason.
+ * A Sync is shed after the validations, because it renews the lease
  * of an SDK: without it every validation of that SDK would come here, and overload would
  * make more of itself. It is not shed last, because anybody who may validate may send as
  * many Syncs as he likes, and a revocation has to get through. A rotation waits with the
@@ -16,36 +17,6 @@ export const SHEDDING_CLASSES = ["list", "create", "touch", "validate", "sync", 
 
 /** One of `SHEDDING_CLASSES`. */
 export type SheddingClass = (typeof SHEDDING_CLASSES)[number];
-
-/** The class of every unary method. A test compares with the descriptors. */
-export const SHEDDING_CLASS_OF: Readonly<Record<string, SheddingClass>> = {
-  "/coatcheck.v1.SessionService/ListSessions": "list",
-  "/coatcheck.v1.SessionService/GetSession": "list",
-  "/coatcheck.v1.SessionService/ImportSessions": "list",
-  "/coatcheck.v1.AdminService/ListAuditEvents": "list",
-  "/coatcheck.v1.AdminService/ListWatchers": "list",
-  "/coatcheck.v1.AdminService/FindSessions": "list",
-  "/coatcheck.v1.AdminService/ReapSessions": "list",
-  "/coatcheck.v1.AdminService/ReencryptSessions": "list",
-  "/coatcheck.v1.SessionService/CreateSession": "create",
-  "/coatcheck.v1.SessionService/RecoverSession": "create",
-  "/coatcheck.v1.SessionService/UpdateSession": "create",
-  "/coatcheck.v1.SessionService/TouchSessions": "touch",
-  "/coatcheck.v1.SessionService/ReportRefusals": "touch",
-  "/coatcheck.v1.SessionService/ValidateSession": "validate",
-  "/coatcheck.v1.SessionService/BatchValidateSessions": "validate",
-  "/coatcheck.v1.SessionService/RotateSession": "validate",
-  "/coatcheck.v1.SessionService/ExchangeSession": "validate",
-  "/coatcheck.v1.SessionService/RevokeSession": "revoke",
-  "/coatcheck.v1.SessionService/RevokeImportedSession": "revoke",
-  "/coatcheck.v1.SessionService/RevokeSubjectSessions": "revoke",
-  "/coatcheck.v1.SessionService/RevokeTenantSessions": "revoke",
-  "/coatcheck.v1.RevocationService/SyncRevocations": "sync",
-  "/coatcheck.v1.AdminService/BatchRevokeSessions": "revoke",
-  "/coatcheck.v1.AdminService/RevokeAllSessions": "revoke",
-  "/coatcheck.v1.AdminService/SetIncidentMode": "revoke",
-  "/coatcheck.v1.AdminService/GetStats": "sync",
-};
 
 /**
  * The share of the load that the replica can take from which a class is shed, and

@@ -1,12 +1,12 @@
-import { byPath, type MethodName, type RequestOf } from "./authorization.js";
+import { methodAt, RPC_METHODS } from "./methods.js";
 import { sizeOf } from "./readable.js";
 
 /*
- * Lists the weight of each call: what it makes Redis, this process and the socket do, where
+ * Computes the weight of each call: what it makes Redis, this process and the socket do, where
  * one validation is 1. Limits of calls count weight, so that a batch of 256 tokens takes the
  * room of 256 validations.
  *
- * The fractions follow the time that scripts take in Redis, which `npm run bench:scripts`
+ * The fractions in methods.ts follow script times in Redis, which `npm run bench:scripts`
  * prints: an item of a batch, a use and an entry of a page take a third to a half of the time
  * of a single validation. An item weighs 1 all the same, because its answer carries the whole
  * session, and so does half an entry of a page: most pages are asked for larger than they are.
@@ -26,62 +26,14 @@ const WEIGHT_MAX = 256;
 /** The weight of a history: each of up to 10 versions is a whole session to decrypt and decode. */
 const HISTORY_WEIGHT = 10;
 
-/** The weight of each item of a request, or of each entry of the page that it asks for. */
-interface PerItem<Field> {
-  readonly of: Field;
-  readonly each: number;
-  /** The number where the request gives none. @default PAGE_SIZE_DEFAULT */
-  readonly otherwise?: number;
-}
-
-type UnaryMethod = Exclude<MethodName, "watchRevocations">;
-
-/** The weight of every unary method. One that has no row here does not compile. */
-export const WEIGHTS: {
-  readonly [Method in UnaryMethod]: number | PerItem<keyof RequestOf<Method> & string>;
-} = {
-  createSession: 1,
-  validateSession: 1,
-  batchValidateSessions: { of: "items", each: 1 },
-  touchSessions: { of: "items", each: 0.25 },
-  // They stay in this process; the audit trail takes a bounded number of them.
-  reportRefusals: { of: "items", each: 0.0625 },
-  getSession: 1,
-  listSessions: { of: "pageSize", each: 0.5 },
-  updateSession: 1,
-  rotateSession: 1,
-  revokeSession: 1,
-  revokeSubjectSessions: 1,
-  // One script in each of 16 partitions.
-  revokeTenantSessions: 16,
-  recoverSession: 1,
-  // Tickets are read and written by scripts of their own.
-  importSessions: { of: "items", each: 2 },
-  exchangeSession: 2,
-  revokeImportedSession: 2,
-  syncRevocations: 1,
-  // Each day is read in 16 partitions, one after the other.
-  getStats: { of: "days", each: 4, otherwise: 0 },
-  // Steps of 25 sessions that follow each other.
-  reapSessions: 128,
-  // Up to 4,000 entries are looked at for a page, in pieces that follow each other.
-  listAuditEvents: 128,
-  // Up to 10,000 instances are sorted for a page.
-  listWatchers: 16,
-  // Up to 1,024 sessions are read for a page, in steps that follow each other.
-  findSessions: 128,
-  batchRevokeSessions: { of: "sessionIds", each: 1 },
-  // Some 32 sessions are read and written for a page, one after the other.
-  reencryptSessions: 64,
-  revokeAllSessions: 16,
-  setIncidentMode: 16,
-};
-
-const ROWS: ReadonlyMap<string, number | PerItem<string>> = byPath(WEIGHTS);
+/** The weight column of `RPC_METHODS`, for the generated documentation. */
+export const WEIGHTS = Object.fromEntries(
+  Object.entries(RPC_METHODS).map(([name, { weight = 1 }]) => [name, weight]),
+);
 
 /** Weighs a call by its path on the wire and its request: a whole number, 1 to 256. */
 export function weigh(path: string, request: unknown): number {
-  const row = ROWS.get(path) ?? 1;
+  const row = methodAt(path)?.weight ?? 1;
   if (typeof request !== "object" || request === null) {
     return 1;
   }

@@ -1,7 +1,7 @@
 import { constants, type ServerHttp2Stream } from "node:http2";
 
-import { accessOf } from "../admission/authorization.js";
 import type { MetadataLimit } from "../admission/metadata-limit.js";
+import { methodAt } from "../admission/methods.js";
 import { type RpcError, toRpcError, toServiceError } from "../wire/status.js";
 import type { CallMeter } from "./call-meter.js";
 
@@ -30,7 +30,7 @@ export function refuseLargeMetadata(
     } catch (error) {
       const told = toRpcError(error);
       // A method that there is not is a name that the caller made up.
-      if (accessOf(path) !== undefined) {
+      if (methodAt(path) !== undefined) {
         const { code, reason } = told;
         meter.finished({ method: path.slice(1), durationMs: 0, code, reason });
       }

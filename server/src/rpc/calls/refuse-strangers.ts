@@ -1,9 +1,8 @@
 import { type ServerInterceptor, ServerInterceptingCall } from "@grpc/grpc-js";
 
 import type { IncomingCall } from "../admission/authentication.js";
-import { accessOf } from "../admission/authorization.js";
 import { callerKey } from "../admission/caller-key.js";
-import { SHEDDING_CLASS_OF } from "../admission/shedding-order.js";
+import { methodAt, SHEDDING_CLASS_OF } from "../admission/methods.js";
 import { toRpcError, toServiceError } from "../wire/status.js";
 import type { CallEnvironment } from "./call-environment.js";
 import { measureCall } from "./call-meter.js";
@@ -32,7 +31,7 @@ import { resetIfStuck } from "./stuck-stream.js";
 export function refuseStrangers(environment: CallEnvironment): ServerInterceptor {
   return (method, call) => {
     // A method without a row needs no identity: health and reflection.
-    if (accessOf(method.path) === undefined) {
+    if (methodAt(method.path) === undefined) {
       return new ServerInterceptingCall(call);
     }
     return new ServerInterceptingCall(call, {

@@ -1,12 +1,9 @@
 import type { Clock } from "#server/base/clock.js";
 import { resolveLimits } from "#server/configuration/limits.js";
 import { EventLoopDelay } from "#server/rpc/admission/event-loop-delay.js";
+import { SHEDDING_CLASS_OF } from "#server/rpc/admission/methods.js";
 import { Overload, type OverloadLimits } from "#server/rpc/admission/overload.js";
-import {
-  SHEDDING_CLASS_OF,
-  SHEDDING_CLASSES,
-  type SheddingClass,
-} from "#server/rpc/admission/shedding-order.js";
+import { SHEDDING_CLASSES, type SheddingClass } from "#server/rpc/admission/shedding-order.js";
 import { RpcError } from "#server/rpc/wire/status.js";
 import {
   AdminServiceService,
