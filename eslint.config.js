@@ -76,6 +76,10 @@ const FORBIDDEN_PACKAGES = {
     [CLIENT, "The server never imports the client; only its probe and the edge do"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
   ],
+  "server/src/cli/import/foreign-redis.ts": [
+    [CLIENT, "The server never imports the client"],
+    [TIMERS, "Take a Clock"],
+  ],
   "server/src/{cli/probe,edge}/**/*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
 };
 

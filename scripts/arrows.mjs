@@ -32,7 +32,6 @@ export const ARROWS = {
       ...["base", "session", "store", "store/commands", "store/redis/reply", "store/redis/link"],
     ],
     "store/redis/doctor": ["base", "session", "store/redis/link"],
-    "store/redis/foreign": ["base", "store/redis/link"],
     "store/redis": [
       "tracing",
       ...["base", "session", "session/rules", "store", "store/commands"],
@@ -102,11 +101,11 @@ export const ARROWS = {
     ],
     edge: ["base", "transport", "telemetry", "configuration"],
     "cli/probe": ["base", "session", "telemetry"],
-    "cli/import": ["base", "store/redis/foreign", "codec"],
+    "cli/import": ["base", "store/redis/link", "codec"],
     "cli/operator": [
       ...["base", "store/redis/link", "store/redis/doctor", "transport", "configuration"],
       ...["configuration/environment", "codec", "audit", ".", "cli/probe"],
-      ...["store/redis/foreign", "cli/import", "telemetry", "edge"],
+      ...["cli/import", "telemetry", "edge"],
     ],
     cli: ["base", "configuration/environment", "cli/operator"],
   },

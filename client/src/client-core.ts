@@ -14,8 +14,8 @@ import {
   INITIAL_STALENESS_MS,
   SDK_VERSION,
   type ResolvedOptions,
+  STALENESS_MIN_MS,
 } from "./options/client-options.js";
-import { STALENESS_MIN_MS } from "./options/client-shape.js";
 import { readStatus, type ClientStatus } from "./reporting/client-status.js";
 import { Listeners } from "./reporting/listeners.js";
 import { registerMetrics } from "./reporting/register-metrics.js";

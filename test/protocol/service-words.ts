@@ -1,6 +1,5 @@
 import type { Revision } from "#client/base/revision.js";
-import type { FollowedSession } from "#client/base/validate-call.js";
-import type { ReportCall } from "#client/transport/transport.js";
+import type { FollowedSession, ReportCall } from "#client/transport/transport.js";
 import type { Validation } from "#client/validating/validation.js";
 
 import type { FakeTransport } from "../unit/client/support/fake-transport.js";

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { ForeignRedis } from "#server/store/redis/foreign/foreign-redis.js";
+import { ForeignRedis } from "#server/cli/import/foreign-redis.js";
 import { parseRedisUrl } from "#server/store/redis/link/connection.js";
 import { RotationTrigger } from "@coatcheck/proto";
 import { Cluster } from "ioredis";

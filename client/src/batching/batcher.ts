@@ -3,9 +3,8 @@ import { context, type Context } from "@opentelemetry/api";
 import type { Clock } from "../base/clock.js";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { ValidationReply } from "../base/session.js";
-import type { BatchReply, ValidateCall } from "../base/validate-call.js";
 import { activeSpans } from "../tracing/spans.js";
-import type { Transport } from "../transport/transport.js";
+import type { BatchReply, ValidateCall, Transport } from "../transport/transport.js";
 import { isRepeatedAfter, isSplitAfter, pauseMsAfter } from "./batch-failure.js";
 import { Lanes, type LaneItem } from "./lanes.js";
 

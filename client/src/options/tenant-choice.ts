@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from "../base/invalid-argument.js";
-import { CLIENT } from "./client-shape.js";
+import { CLIENT } from "./client-options.js";
 
 /**
  * Returns the tenant that a call is for: the one it named, or the only one that is served. No

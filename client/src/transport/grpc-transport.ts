@@ -12,7 +12,6 @@ import {
 import type { Tracer } from "@opentelemetry/api";
 
 import type { Clock } from "../base/clock.js";
-import { OpenCalls } from "../base/open-calls.js";
 import type { Randomness } from "../base/random.js";
 import type { Session } from "../base/session.js";
 import {
@@ -23,6 +22,11 @@ import {
   type ServiceKey,
   withServiceKey,
 } from "./channel-options.js";
+import { OpenCalls } from "./open-calls.js";
+import { changeOwned, type Naming, NOTHING_FOUND, sessionNotFound } from "./owned-session.js";
+import { RedialingChannel } from "./redialing-channel.js";
+import { RetryBudget } from "./retry.js";
+import { connectionLost, DEAD_PATH, openWatch, sendSync } from "./revocation-calls.js";
 import {
   fromRevokeResponse,
   fromRevokeSubjectResponse,
@@ -30,12 +34,6 @@ import {
   toRevokeRequest,
   toRevokeSubjectRequest,
   toRevokeTenantRequest,
-} from "./ending-messages.js";
-import { changeOwned, type Naming, NOTHING_FOUND, sessionNotFound } from "./owned-session.js";
-import { RedialingChannel } from "./redialing-channel.js";
-import { RetryBudget } from "./retry.js";
-import { connectionLost, DEAD_PATH, openWatch, sendSync } from "./revocation-calls.js";
-import {
   fromCreateResponse,
   fromListResponse,
   fromRecoverResponse,

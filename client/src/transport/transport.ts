@@ -16,7 +16,6 @@ import type {
   ValidationOutcome,
   ValidationReply,
 } from "../base/session.js";
-import type { BatchReply, ValidateCall } from "../base/validate-call.js";
 
 /** The deadline of a call, and the signal that may end it sooner. */
 export interface CallOptions {
@@ -337,3 +336,25 @@ export interface Transport {
   /** Closes the transport. Calls in flight reject. */
   close(): void;
 }
+
+/** A session named by its id and token family: a name that no PERIODIC rotation takes away. */
+export interface FollowedSession {
+  readonly sessionId: string;
+  readonly tokenFamily: Revision;
+}
+
+/** A question about one token, or about a followed session. */
+export interface ValidateCall {
+  /** Empty where `anyTenant` is given: the tenants to look among, or none for all. */
+  readonly tenantId: string;
+  readonly anyTenant?: readonly string[] | undefined;
+  /** Empty where `followed` is given. */
+  readonly token: string;
+  readonly followed?: FollowedSession | undefined;
+  /** True if a VALID answer counts as a use. */
+  readonly touch: boolean;
+  readonly minRevision: Revision | undefined;
+}
+
+/** The answer to each question of a batch, or its own failure, in the order of the questions. */
+export type BatchReply = readonly (ValidationReply | SessionAuthorityError)[];

@@ -9,8 +9,8 @@ import {
 import type { Tracer } from "@opentelemetry/api";
 
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
-import type { OpenCalls } from "../base/open-calls.js";
 import { activeSpans, detached, startCallSpan } from "../tracing/spans.js";
+import type { OpenCalls } from "./open-calls.js";
 import type { RedialingChannel } from "./redialing-channel.js";
 import { withRetries, type RetryContext } from "./retry.js";
 import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";

@@ -7,7 +7,6 @@ import {
 import { ageMs, instantOf, type Instant } from "../base/instant.js";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import type { ValidateCall } from "../base/validate-call.js";
 import { Batcher } from "../batching/batcher.js";
 import type { Entry, Facts } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
@@ -16,7 +15,7 @@ import type { RevocationWatch } from "../freshness/revocation-watch.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
 import { traceMiss } from "../tracing/spans.js";
-import type { Transport } from "../transport/transport.js";
+import type { ValidateCall, Transport } from "../transport/transport.js";
 import type { Answered } from "./answered.js";
 import {
   askFollowed,

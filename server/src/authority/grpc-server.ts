@@ -1,10 +1,12 @@
-import { AdminServiceService } from "@coatcheck/proto";
+import { AdminServiceService, RevocationServiceService } from "@coatcheck/proto";
 import { Server } from "@grpc/grpc-js";
 
 import { Turns } from "../base/turns.js";
 import { encryptingStore } from "../codec/encrypting-store.js";
 import { createAdminService } from "../rpc/admin/admin-service.js";
+import { HEADER_LIST_BYTES_MAX } from "../rpc/admission/metadata-limit.js";
 import { readable } from "../rpc/admission/readable.js";
+import { refuseLargeMetadata } from "../rpc/calls/refuse-large-metadata.js";
 import { refuseStrangers } from "../rpc/calls/refuse-strangers.js";
 import { createMigrationHandlers } from "../rpc/migration/migration-handlers.js";
 import { addReflection } from "../rpc/probes/reflection.js";
@@ -15,6 +17,7 @@ import {
 } from "../rpc/revocation/revocation-service.js";
 import type { SessionEnvironment } from "../rpc/session/session-environment.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
+import type { FrontParts } from "../transport/front.js";
 import type { AuthorityOptions } from "./authority.js";
 import { grpcOptions } from "./grpc-options.js";
 import type { AuthorityParts } from "./parts.js";
@@ -104,5 +107,21 @@ function revocationEnvironment(parts: AuthorityParts): RevocationEnvironment {
     streams: parts.guards.streams,
     deploymentId: () => parts.deployment.read(),
     counters: parts.revocationCounters,
+  };
+}
+
+const WATCH = RevocationServiceService.watchRevocations.path;
+
+/** Returns what decides about connections and calls before grpc-js sees them. */
+export function frontParts({ guards, limits, calls, clock }: AuthorityParts): FrontParts {
+  const { connections, held, metadata } = guards;
+  return {
+    connections,
+    held,
+    clock,
+    connectionsMax: limits.connectionsMax,
+    headBytesMax: HEADER_LIST_BYTES_MAX,
+    isWatch: (path) => path === WATCH,
+    refuse: refuseLargeMetadata(metadata, calls.meter),
   };
 }

@@ -21,6 +21,11 @@ import type { RevocationCounters } from "../rpc/revocation/revocation-environmen
 import { codecGranting } from "../rpc/wire/event-codec.js";
 import type { ValidationOutcome } from "../session/outcome.js";
 import { MAX_STALENESS_MS } from "../session/staleness.js";
+import {
+  createMemoryStore,
+  type MemoryStore,
+  type MemoryStoreOptions,
+} from "../store/memory/memory-store.js";
 import type { Store } from "../store/store.js";
 import { Counters } from "../telemetry/counters.js";
 import { Measurements } from "../telemetry/measurements.js";
@@ -38,7 +43,6 @@ import {
   WAITING_MAX,
   WATCH_AGE_MAX_MS,
 } from "./fixed-limits.js";
-import { memoryStoreWithin } from "./memory-store-within.js";
 
 /*
  * Builds everything an authority is made of, and wires it. Nothing runs yet: what starts
@@ -225,4 +229,12 @@ function buildWatch(
   const watchers = new WatcherRegistry({ ...watch, hub });
   const instances = new SyncedInstances(clock, watchers.isStreaming.bind(watchers));
   return { incidents, instances, hub, watchers };
+}
+
+/** Returns the maker of a memory store that keeps to the limits of the configuration. */
+function memoryStoreWithin({
+  memorySessionsMax: sessionsMax,
+  memoryRequestsMax: requestsMax,
+}: Limits): (options: MemoryStoreOptions) => MemoryStore {
+  return (options) => createMemoryStore({ sessionsMax, requestsMax, ...options });
 }

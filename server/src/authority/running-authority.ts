@@ -20,8 +20,7 @@ import {
   START_GRACE_MS,
   STATUS_GRACE_MS,
 } from "./fixed-limits.js";
-import { frontParts } from "./front-parts.js";
-import { createGrpcServer } from "./grpc-server.js";
+import { frontParts, createGrpcServer } from "./grpc-server.js";
 import { type AuthorityParts, buildParts } from "./parts.js";
 import { exportTelemetry, serveMetrics } from "./serve-metrics.js";
 import { readStats } from "./stats.js";

@@ -15,7 +15,7 @@ import {
   TARGET,
   UPDATE,
 } from "#client/mutating/mutation-shapes.js";
-import { CLIENT } from "#client/options/client-shape.js";
+import { CLIENT } from "#client/options/client-options.js";
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
 import { VALIDATE } from "#client/validating/validate-shapes.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";

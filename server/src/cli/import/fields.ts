@@ -1,6 +1,6 @@
 import { createRequire } from "node:module";
 
-import type { ForeignRecord } from "../../store/redis/foreign/foreign-redis.js";
+import type { ForeignRecord } from "./foreign-redis.js";
 
 /** Finds a value of a foreign session by its path, such as `passport.user`; undefined where there is none. */
 export type Fields = (path: string) => unknown;

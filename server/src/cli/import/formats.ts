@@ -1,5 +1,5 @@
-import type { ForeignKeys } from "../../store/redis/foreign/foreign-redis.js";
 import { type Fields, instantAt, nameAt, UnreadableError } from "./fields.js";
+import type { ForeignKeys } from "./foreign-redis.js";
 
 /** The end of a foreign session if nobody uses it, and the time that each use gives it. */
 interface Expiry {

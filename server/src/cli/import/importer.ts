@@ -3,9 +3,9 @@ import { status } from "@grpc/grpc-js";
 
 import { systemClock } from "../../base/clock.js";
 import { sleep } from "../../base/sleep.js";
-import type { ForeignPage } from "../../store/redis/foreign/foreign-redis.js";
 import type { Progress } from "./checkpoint.js";
 import { UnreadableError } from "./fields.js";
+import type { ForeignPage } from "./foreign-redis.js";
 import { type Mapping, mapRecord } from "./mapping.js";
 
 /** The sessions that `coatcheck import` sends in one call: as many as ImportSessions takes. */

@@ -1,8 +1,8 @@
 import { ForeignSession, type Timestamp } from "@coatcheck/proto";
 
 import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
-import type { ForeignRecord } from "../../store/redis/foreign/foreign-redis.js";
 import { type Fields, fieldsOf, instantAt, nameAt, textAt } from "./fields.js";
+import type { ForeignRecord } from "./foreign-redis.js";
 import { type Format, FORMATS } from "./formats.js";
 
 /** The facts of a session that can be taken from a foreign one. */

@@ -10,6 +10,7 @@ import {
   TouchMode,
   type UpdateSessionRequest,
   type ValidateSessionRequest,
+  type RecoverSessionRequest,
 } from "@coatcheck/proto";
 
 import {
@@ -299,3 +300,13 @@ function periodicRaisesNothing(
 function withoutUnspecified(known: Readonly<Record<string, number>>): Record<string, number> {
   return Object.fromEntries(Object.entries(known).filter(([name]) => name !== "UNSPECIFIED"));
 }
+
+/** The rules of RecoverSession. */
+export const RECOVER_RULES = rulesOf<RecoverSessionRequest>({
+  // A malformed token is an answer: MALFORMED.
+  recoveryToken: [],
+  requestId: [requestId((m) => m.requestId)],
+  tenantId: [ownTenant("tenant_id", (m) => m.tenantId)],
+  // Only the record tells which versions there are.
+  restoreVersion: [],
+});

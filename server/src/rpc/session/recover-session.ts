@@ -16,7 +16,7 @@ import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { RECOVER_RULES } from "../rules/recovery-rules.js";
+import { RECOVER_RULES } from "../rules/session-rules.js";
 import { RpcError } from "../wire/status.js";
 import {
   countCreation,

@@ -11,11 +11,11 @@ import type { CreateCommand, CreateStep } from "../commands/create-session.js";
 import { REQUEST_ID_REUSED } from "../commands/request.js";
 import { StoreUnavailableError } from "../store-error.js";
 import { type MemoryPartition, whose } from "./partition/memory-partition.js";
-import { type MemoryRecord } from "./partition/memory-record.js";
+import type { MemoryRecord } from "./partition/memory-record.js";
 import { findRecoverable, handOver, inherit } from "./partition/recovery.js";
 import type { Remembered } from "./partition/request-book.js";
-import { clearAway, surveyOldest } from "./partition/survey.js";
 import { settleSessions } from "./settle-sessions.js";
+import { clearAway, surveyOldest } from "./survey.js";
 
 /** The steps of one creation that settle what a cutoff ended. The rest is the settler's. */
 const SETTLING_STEPS_MAX = 4;

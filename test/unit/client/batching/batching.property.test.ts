@@ -3,7 +3,7 @@
 
 import type { ValidationReply } from "#client/base/session.js";
 import { sessionIdOf } from "#client/base/token.js";
-import type { BatchReply, ValidateCall } from "#client/base/validate-call.js";
+import type { BatchReply, ValidateCall } from "#client/transport/transport.js";
 import type { Validation } from "#client/validating/validation.js";
 import { describe, expect, it } from "vitest";
 

@@ -1,7 +1,6 @@
 import type { ValidationReply } from "#client/base/session.js";
 import { sessionIdOf } from "#client/base/token.js";
-import type { BatchReply, ValidateCall } from "#client/base/validate-call.js";
-import type { CallOptions } from "#client/transport/transport.js";
+import type { BatchReply, ValidateCall, CallOptions } from "#client/transport/transport.js";
 
 import { FakeTransport, pending } from "./fake-transport.js";
 import { reply, rev, session } from "./fixtures.js";

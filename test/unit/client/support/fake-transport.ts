@@ -2,8 +2,8 @@ import { SessionAuthorityError, type FailureReason } from "#client/base/errors.j
 import type { SyncReply, WatchMessage } from "#client/base/event.js";
 import type { Revision } from "#client/base/revision.js";
 import type { Session, ValidationOutcome, ValidationReply } from "#client/base/session.js";
-import type { ValidateCall } from "#client/base/validate-call.js";
 import type {
+  ValidateCall,
   CallOptions,
   CreateCall,
   CreateReply,

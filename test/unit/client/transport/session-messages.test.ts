@@ -1,5 +1,8 @@
-import { toRevokeRequest } from "#client/transport/ending-messages.js";
-import { fromValidateResponse, toUpdateRequest } from "#client/transport/session-messages.js";
+import {
+  toRevokeRequest,
+  fromValidateResponse,
+  toUpdateRequest,
+} from "#client/transport/session-messages.js";
 import {
   Session,
   SessionState,

@@ -1,11 +1,11 @@
 import type { Clock } from "../../../base/clock.js";
-import { TimeFloor } from "../../../base/time-floor.js";
 import type { SessionEnd } from "../../../session/outcome.js";
 import type { Revision } from "../../../session/revision.js";
 import { findExpiry, nextDeadlineMs } from "../../../session/rules/liveness.js";
 import { findToken } from "../../../session/rules/token-slots.js";
 import type { AuditOrigin } from "../../commands/audit-origin.js";
 import type { SessionRecord } from "../../commands/session-record.js";
+import { TimeFloor } from "../../time-floor.js";
 import { MemoryArchive } from "../trail/memory-archive.js";
 import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "../trail/memory-audit.js";
 import { CutoffTable } from "./cutoff-table.js";

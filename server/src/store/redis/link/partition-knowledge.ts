@@ -1,6 +1,6 @@
 import type { Clock } from "../../../base/clock.js";
-import { TimeFloor } from "../../../base/time-floor.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
+import { TimeFloor } from "../../time-floor.js";
 import { decodeEvents } from "../reply/decode-event.js";
 import { type Reply, ReplyList } from "../reply/reply.js";
 import type { EventMemory } from "./event-memory.js";

@@ -1,8 +1,8 @@
-import { type SessionLimit, STEP_MAX } from "../../../session/rules/session-limit.js";
-import type { CreateCommand } from "../../commands/create-session.js";
-import type { MemoryPartition } from "./memory-partition.js";
-import { isRecoverable, type MemoryRecord, type RecordedEnd } from "./memory-record.js";
-import { WAITING_FROM } from "./subject-index.js";
+import { type SessionLimit, STEP_MAX } from "../../session/rules/session-limit.js";
+import type { CreateCommand } from "../commands/create-session.js";
+import type { MemoryPartition } from "./partition/memory-partition.js";
+import { isRecoverable, type MemoryRecord, type RecordedEnd } from "./partition/memory-record.js";
+import { WAITING_FROM } from "./partition/subject-index.js";
 
 /** The most sessions that are looked at where one more fits whatever lives. */
 const LOOK_MAX = 60;

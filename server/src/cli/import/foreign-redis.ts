@@ -2,14 +2,14 @@ import { once } from "node:events";
 
 import type { Redis } from "ioredis";
 
-import { systemClock } from "../../../base/clock.js";
+import { systemClock } from "../../base/clock.js";
 import {
   CONNECT_TIMEOUT_MS,
   createPlainClient,
   type RedisCredentials,
   type RedisTarget,
-} from "../link/connection.js";
-import { primariesOf, type ScriptClient } from "../link/scripts.js";
+} from "../../store/redis/link/connection.js";
+import { primariesOf, type ScriptClient } from "../../store/redis/link/scripts.js";
 
 /** The keys that are sessions. */
 export interface ForeignKeys {
