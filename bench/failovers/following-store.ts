@@ -72,7 +72,7 @@ export class FollowingStore {
         return pulled;
       },
       pullHistory: (...place) => log.pullHistory(...place),
-      onNudge: (listener) => log.onNudge(listener),
+      onNotification: (listener) => log.onNotification(listener),
     };
   }
 }

@@ -79,8 +79,8 @@ export class ClientCore {
       watch: this.watch,
       touches: this.#touches,
       refusals: this.#refusals,
-      onAnswer: (question, reply) => {
-        this.#ends.onAnswer(question, reply);
+      onAnswer: (request, reply) => {
+        this.#ends.onAnswer(request, reply);
       },
     });
     this.followers = this.#createFollowers();
@@ -153,7 +153,7 @@ export class ClientCore {
       randomness: options.randomness,
       followersMax: options.followersMax,
       unprovenMaxMs: options.followUnprovenMaxMs,
-      questions: {
+      queries: {
         recall: (follower) => validator.recall(follower.token, peekOf(follower), scope),
         ask: async (follower) =>
           await detached(() => validator.answer(follower.token, peekOf(follower), scope)),
@@ -179,8 +179,8 @@ export class ClientCore {
         const call = { tenantId, token: "", followed, touch: false, minRevision: undefined };
         return await detached(() => this.#transport.validate(call, { deadlineMs }));
       },
-      tell: (ended) => {
-        this.#endListeners.tell(ended);
+      notify: (ended) => {
+        this.#endListeners.notify(ended);
       },
     });
   }
@@ -189,12 +189,12 @@ export class ClientCore {
     this.followers.onChanges(changes);
     this.#ends.onChanges(changes);
     for (const event of changes.events) {
-      if (event.kind === "revoked") this.revocationListeners.tell(event);
+      if (event.kind === "revoked") this.revocationListeners.notify(event);
     }
   };
 }
 
-/** The options of a follower's question, which is no use. */
+/** The options of a follower's request, which is no use. */
 function peekOf({ tenantId, minRevision }: FollowerState): ValidateOptions {
   return { tenantId, touch: false, ...(minRevision === undefined ? {} : { minRevision }) };
 }

@@ -38,8 +38,8 @@ import { readArgument, readOptions } from "./options/read-options.js";
 import { READY, type ReadyOptions } from "./options/ready-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
 import type { ClientStatus } from "./reporting/client-status.js";
-import type { TenantScope } from "./validating/asked.js";
 import type { ValidateOptions } from "./validating/validate-options.js";
+import type { TenantScope } from "./validating/validation-input.js";
 import type { Validation } from "./validating/validation.js";
 
 /**

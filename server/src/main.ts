@@ -14,7 +14,7 @@ import {
 } from "./configuration/environment/read-environment.js";
 import { ConfigurationFileError } from "./configuration/read-file.js";
 import { PasswordFileError, redisCredentials } from "./configuration/redis-credentials.js";
-import { UnfitRedisError } from "./store/redis/doctor/fitness.js";
+import { UnsafeRedisError } from "./store/redis/doctor/preflight.js";
 import { createRedisStore } from "./store/redis/redis-store.js";
 import { takeConsole } from "./telemetry/library-console.js";
 import { createLog } from "./telemetry/logging.js";
@@ -96,7 +96,7 @@ function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptio
 }
 
 function exitCodeOf(error: unknown): number {
-  if (error instanceof UnfitRedisError) return 4;
+  if (error instanceof UnsafeRedisError) return 4;
   return isMistake(error) ? 2 : 1;
 }
 

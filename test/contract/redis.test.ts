@@ -13,7 +13,7 @@ beforeAll(async () => {
   url = await withLeastRights(inject("redisUrl"));
 });
 
-// With Pub/Sub: the contract has facts on nudges.
+// With Pub/Sub: the contract has cases for notifications.
 const createHarness: CreateHarness = async function createHarness(options) {
   return await createRedisHarness(url, {
     pubSub: true,

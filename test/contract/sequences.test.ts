@@ -9,7 +9,7 @@ import { sequenceOf, type Step } from "./sequences/step.js";
 import { PARTITION, START_MS } from "./world.js";
 import { SEED } from "../../fixtures/seed.js";
 
-// Facts say what both stores do where somebody thought of it. Random sequences find where they
+// Cases say what both stores do where somebody thought of it. Random sequences find where they
 // differ. `npm run test:stores` takes 100,000 steps, `npm test` a slice of them.
 
 const STEPS_PER_SEQUENCE = 60;

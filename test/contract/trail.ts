@@ -2,7 +2,7 @@ import type { AuditEntry, AuditStream } from "#server/store/audit-trail.js";
 
 import { PARTITION, type World } from "./world.js";
 
-/** The call that makes the changes of these facts. */
+/** The call that makes the changes of these cases. */
 export const AUDIT = { method: "coatcheck.v1.SessionService/Anything", caller: "identity" };
 
 /** Reads a trail whole, newest first. */

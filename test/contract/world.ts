@@ -22,7 +22,7 @@ import { expect, it } from "vitest";
 import type { ContractOptions, CreateHarness, StoreHarness } from "../../fixtures/store-harness.js";
 
 /**
- * The instant at which every fact begins, in the far future: the store's time stands still there.
+ * The instant at which every case begins, in the far future: the store's time stands still there.
  */
 export const START_MS = 4_102_444_800_000;
 
@@ -346,15 +346,18 @@ export class World {
   }
 }
 
-/** Registers a fact of the contract as a test with a store of its own. */
-export type Fact = (
+/** Registers a case of the contract as a test with a store of its own. */
+export type ContractCase = (
   name: string,
   body: (world: World) => Promise<void>,
   options?: Partial<StoreOptions>,
 ) => void;
 
-/** Makes `fact`: one fresh store a test, closed whatever happens, exceptions left out. */
-export function factsOf(createHarness: CreateHarness, { except = {} }: ContractOptions): Fact {
+/** Makes the `test` function of a contract: one fresh store a test, closed whatever happens, exceptions left out. */
+export function contractCases(
+  createHarness: CreateHarness,
+  { except = {} }: ContractOptions,
+): ContractCase {
   return (name, body, options) => {
     if (name in except) {
       return;

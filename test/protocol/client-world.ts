@@ -1,10 +1,10 @@
 import type { RevocationEvent, WatchMessage } from "#client/base/event.js";
 import { ageMs, type Instant } from "#client/base/instant.js";
-import type { SyncQuestion } from "#client/cache/log-follower.js";
+import type { PendingSync } from "#client/cache/log-follower.js";
 import type { OwnMutation } from "#client/cache/own-mutation.js";
 import { ValidationCache } from "#client/cache/validation-cache.js";
-import type { Question } from "#client/cache/verdict.js";
-import { checkConditions, type AskedConditions } from "#client/validating/conditions.js";
+import type { PendingValidation } from "#client/cache/verdict.js";
+import { checkConditions, type ResolvedConditions } from "#client/validating/conditions.js";
 
 import {
   Cast,
@@ -37,8 +37,11 @@ const BOUND_MAX_MS = 60_000;
 export class ClientWorld {
   readonly #cast = new Cast();
   readonly #cache: ValidationCache;
-  readonly #questions = new Map<string, { readonly question: Question; readonly about: string }>();
-  readonly #syncs = new Map<string, SyncQuestion>();
+  readonly #questions = new Map<
+    string,
+    { readonly question: PendingValidation; readonly about: string }
+  >();
+  readonly #syncs = new Map<string, PendingSync>();
   #monotonicMs = 0;
   #wallMs = 0;
   readonly #verbs: Readonly<Record<string, Verb>> = {
@@ -166,7 +169,7 @@ export class ClientWorld {
     return this.#receiveSync(question, words, body);
   }
 
-  #receiveSync(question: SyncQuestion, words: Words, body: readonly string[]): readonly string[] {
+  #receiveSync(question: PendingSync, words: Words, body: readonly string[]): readonly string[] {
     const events = body.map((line) => parseEvent(new Words(line), this.#cast));
     const answer = parseSync(words, events);
     const { changes, renewed, hasMore } = this.#cache.applySync(question, answer, this.#now());
@@ -199,7 +202,7 @@ export class ClientWorld {
   }
 
   #receive(
-    question: Question,
+    question: PendingValidation,
     words: Words,
     { about, token }: { readonly about: string; readonly token: string },
   ): readonly string[] {
@@ -214,7 +217,7 @@ export class ClientWorld {
     return [this.#cache.isJoinable(this.#questionOf(words).question) ? "yes" : "no"];
   }
 
-  #questionOf(words: Words): { readonly question: Question; readonly about: string } {
+  #questionOf(words: Words): { readonly question: PendingValidation; readonly about: string } {
     const name = words.next("the question's name");
     const known = this.#questions.get(name);
     if (known === undefined) throw words.error(`no question is called ${name}`);
@@ -273,7 +276,7 @@ function digestOf(session: string, token: string): string {
   return `${session}/${token}`;
 }
 
-function conditionsOf(words: Words): AskedConditions {
+function conditionsOf(words: Words): ResolvedConditions {
   const ipAddress = words.option("ip");
   return {
     audienceClientIds: words.names("audience"),

@@ -1,7 +1,7 @@
 // Redis only: what the doctor refuses of a Redis, an authority refuses at its start.
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
-import { UnfitRedisError } from "#server/store/redis/doctor/fitness.js";
+import { UnsafeRedisError } from "#server/store/redis/doctor/preflight.js";
 import { SCRIPT_NAMES } from "#server/store/redis/link/scripts.js";
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
@@ -115,7 +115,7 @@ describe("a store's look at its Redis", () => {
 
     const refusal = storeOf(server.url).store.start();
 
-    await expect(refusal).rejects.toThrow(UnfitRedisError);
+    await expect(refusal).rejects.toThrow(UnsafeRedisError);
     await expect(refusal).rejects.toThrow(new RegExp(`^[^\n]+\n  ${check}: [^\n]+\n[^\n]+$`));
   });
 

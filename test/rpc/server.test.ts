@@ -51,7 +51,7 @@ describe("health", () => {
         return {
           ...boundStore(store),
           log: {
-            onNudge: (listener) => log.onNudge(listener),
+            onNotification: (listener) => log.onNotification(listener),
             pull: (...where) =>
               isAway ? Promise.reject(new StoreUnavailableError("away", "no")) : log.pull(...where),
             pullHistory: (...where) => log.pullHistory(...where),

@@ -197,14 +197,14 @@ export class Replica {
   #follow(partition: number): PartitionTail {
     const pull: RevocationLog["pull"] = async (_, from, limit) =>
       await Promise.resolve(this.#readLog(partition, from, limit));
-    const log: RevocationLog = { pull, pullHistory: pull, onNudge: () => () => undefined };
+    const log: RevocationLog = { pull, pullHistory: pull, onNotification: () => () => undefined };
     return new PartitionTail(partition, {
       log,
       clock: this.#clock,
       codec: eventCodec,
       options: OPTIONS,
       counters: this.counters,
-      onNews: () => undefined,
+      onUpdate: () => undefined,
     });
   }
 

@@ -1,9 +1,9 @@
 import { systemClock } from "#server/base/clock.js";
 import { silentLog } from "#server/base/log.js";
 import { resolveLimits } from "#server/configuration/limits.js";
+import { AdmissionControl } from "#server/rpc/admission/admission-control.js";
 import { Authentication } from "#server/rpc/admission/authentication.js";
 import { DeniedCalls } from "#server/rpc/admission/denied-calls.js";
-import { Door } from "#server/rpc/admission/door.js";
 import { Guards } from "#server/rpc/admission/guards.js";
 import { StreamGrants } from "#server/rpc/admission/stream-grants.js";
 import type { CallEnvironment } from "#server/rpc/calls/call-environment.js";
@@ -23,7 +23,7 @@ export function callEnvironment(overrides: Partial<CallEnvironment> = {}): CallE
   return {
     clock: systemClock,
     log: silentLog,
-    door: new Door({ authentication, connections, overload }),
+    admission: new AdmissionControl({ authentication, connections, overload }),
     grants: new StreamGrants(),
     denied: new DeniedCalls({ clock: systemClock, log: silentLog, authentication, trail }),
     reported: new DeniedCalls({ clock: systemClock, log: silentLog, authentication, trail }),

@@ -14,7 +14,7 @@ const NOT_TAKEN: ReadonlySet<FailureReason> = new Set<FailureReason>([
 const NOT_TAKEN_PAUSE_MS = 60_000;
 
 /**
- * True if the questions of a failed batch are asked again one by one. An authority that sheds
+ * True if the requests of a failed batch are asked again one by one. An authority that sheds
  * load names a pause, and sheds single calls together with batches: they would only add to its
  * load. `overloaded` without a pause is a limit on the way, such as the size of a message.
  */
@@ -30,7 +30,7 @@ export function isRepeatedAfter(error: SessionAuthorityError): boolean {
   return error.retryable || error.reason === "internal";
 }
 
-/** Returns the time after a failed batch in which every question goes alone, in ms. */
+/** Returns the time after a failed batch in which every request goes alone, in ms. */
 export function pauseMsAfter(error: SessionAuthorityError): number {
   if (NOT_TAKEN.has(error.reason)) return NOT_TAKEN_PAUSE_MS;
   return error.reason === "rate-limited" ? retryAfterMsOf(error) : 0;

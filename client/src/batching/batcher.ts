@@ -8,13 +8,13 @@ import type { BatchReply, ValidateCall, Transport } from "../transport/transport
 import { isRepeatedAfter, isSplitAfter, pauseMsAfter } from "./batch-failure.js";
 import { Lanes, type LaneItem } from "./lanes.js";
 
-/** The part of its deadline that a question waits for room. Then the authority's limits decide. */
+/** The part of its deadline that a request waits for room. Then the authority's limits decide. */
 const ROOM_WAIT_PART = 0.25;
 
-/** The part of its deadline that a question needs to be asked again. With less it only adds load. */
+/** The part of its deadline that a request needs to be asked again. With less it only adds load. */
 const REPEAT_PART = 0.1;
 
-/** A question to send. */
+/** A request to send. */
 interface Outgoing {
   readonly call: ValidateCall;
   readonly partition: number;
@@ -24,7 +24,7 @@ interface Outgoing {
   readonly onSend: () => void;
 }
 
-/** A question in a lane or under way. */
+/** A request in a lane or under way. */
 interface Pending extends LaneItem {
   readonly outgoing: Outgoing;
   /** Its deadline, on the monotonic clock. */
@@ -35,12 +35,12 @@ interface Pending extends LaneItem {
   readonly reject: (error: unknown) => void;
 }
 
-/** Sends the questions about tokens: concurrent ones as batches, where that is possible. */
+/** Sends the requests about tokens: concurrent ones as batches, where that is possible. */
 export class Batcher {
   readonly #transport: Pick<Transport, "validate" | "validateBatch">;
   readonly #clock: Clock;
   readonly #lanes: Lanes<Pending>;
-  /** The time on the monotonic clock before which every question goes alone. */
+  /** The time on the monotonic clock before which every request goes alone. */
   #notBeforeMs: number;
 
   constructor(
@@ -55,7 +55,7 @@ export class Batcher {
     });
   }
 
-  /** Asks one question. Rejects with a `SessionAuthorityError`. */
+  /** Asks one request. Rejects with a `SessionAuthorityError`. */
   async ask(outgoing: Outgoing): Promise<ValidationReply> {
     const { call, deadlineMs } = outgoing;
     const nowMs = this.#clock.monotonicMs();
@@ -134,7 +134,7 @@ export class Batcher {
   }
 }
 
-/** The failure of a question whose deadline passed in its lane, behind a blocked event loop. */
+/** The failure of a request whose deadline passed in its lane, behind a blocked event loop. */
 function neverSent(): SessionAuthorityError {
   const message = "Cannot validate: the deadline passed before the question was sent";
   return new SessionAuthorityError({ reason: "timeout", applied: "no", message });

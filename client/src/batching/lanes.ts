@@ -34,7 +34,7 @@ interface Lane<Item> {
 type Send<Item> = (items: readonly Item[], done: () => void) => void;
 
 /**
- * Decides when questions are sent, and which go together (P-111). Each partition has a lane: the
+ * Decides when requests are sent, and which go together (P-111). Each partition has a lane: the
  * authority answers a batch when all its partitions have, so a frozen one would delay the others.
  */
 export class Lanes<Item extends LaneItem> {
@@ -71,7 +71,7 @@ export class Lanes<Item extends LaneItem> {
 
   /**
    * Flushes in this turn of the event loop. A client at rest does so as soon as the running code
-   * returns; a busy one at the turn's end, with the questions of all requests that the turn read.
+   * returns; a busy one at the turn's end, with the requests of all requests that the turn read.
    */
   #flushSoon(lane: Lane<Item>): void {
     const defer = this.#underWay === 0 ? queueMicrotask : setImmediate;

@@ -14,8 +14,8 @@ interface Cutoff {
   /** The time before which the ended sessions were created, in ms of the store's clock. */
   readonly createdBeforeMs: number;
   /**
-   * The sessions spared by the event that set `issuedBefore`, each with the bound
-   * that held for it before: an event that spares a session undoes no earlier one.
+   * The sessions exempted by the event that set `issuedBefore`, each with the bound
+   * that held for it before: an event that exempts a session undoes no earlier one.
    */
   readonly except: ReadonlyMap<string, Revision | undefined>;
   /** The revision of the latest event: a reply computed before it is not kept. */
@@ -26,7 +26,7 @@ interface Cutoff {
 /** The effect of an event that ends many sessions. */
 export interface Cut {
   /** True if the event told anything new. */
-  readonly isNews: boolean;
+  readonly isNew: boolean;
   /** True if a session has ended by this event, or by an earlier one of the same scope. */
   readonly hasEnded: (session: Session, issued: Revision) => boolean;
 }
@@ -45,12 +45,12 @@ export class Cutoffs {
   /** Adds an event. Its effect can be asked for even if there was no room to remember it. */
   apply(event: RevocationEvent): Cut {
     const scope = scopeOf(event);
-    if (scope === undefined) return { isNews: false, hasEnded: () => false };
+    if (scope === undefined) return { isNew: false, hasEnded: () => false };
     const known = this.#records.get(scope);
     const next = merge(known, event);
     this.#records.set(scope, next);
     return {
-      isNews:
+      isNew:
         known === undefined ||
         known.issuedBefore !== next.issuedBefore ||
         known.createdBeforeMs !== next.createdBeforeMs,
@@ -67,7 +67,7 @@ export class Cutoffs {
     return undefined;
   }
 
-  /** Finds the latest event in whose scope a session is, even if it spared the session. */
+  /** Finds the latest event in whose scope a session is, even if it exempted the session. */
   latestCovering(session: Session, partition: number): Revision | undefined {
     let latest: Revision | undefined;
     for (const cutoff of this.#covering(session, partition)) {
@@ -100,7 +100,7 @@ function merge(known: Cutoff | undefined, event: RevocationEvent): Cutoff {
       known?.createdBeforeMs ?? Number.NEGATIVE_INFINITY,
       createdBeforeMs ?? Number.NEGATIVE_INFINITY,
     ),
-    except: raises ? spare(event, known) : bindSpared(known?.except ?? new Map(), event, bound),
+    except: raises ? exempt(event, known) : bindExempt(known?.except ?? new Map(), event, bound),
     latest: laterRevision(known?.latest, event.revision),
     end: {
       reason: event.reason,
@@ -127,7 +127,7 @@ function boundFor(sessionId: string, cutoff: Cutoff): Revision | undefined {
   return cutoff.except.has(sessionId) ? cutoff.except.get(sessionId) : cutoff.issuedBefore;
 }
 
-function spare(
+function exempt(
   event: RevocationEvent,
   known: Cutoff | undefined,
 ): ReadonlyMap<string, Revision | undefined> {
@@ -136,10 +136,10 @@ function spare(
 }
 
 /**
- * Binds the spared sessions by an older event that arrives late: the event that spared them
+ * Binds the exempted sessions by an older event that arrives late: the event that exempted them
  * undoes it no more than if it had come in time.
  */
-function bindSpared(
+function bindExempt(
   spared: Cutoff["except"],
   { target }: RevocationEvent,
   bound: Revision | undefined,

@@ -20,9 +20,9 @@ export interface Entry {
   /** The digest of the token that was answered; the token itself is never kept (S-20). */
   readonly digest: string;
   readonly facts: Facts;
-  /** The time at which the question was sent. The answer may be as old as that. */
+  /** The time at which the request was sent. The answer may be as old as that. */
   readonly sentAt: Instant;
-  /** The place of the question among this client's own mutations. */
+  /** The place of the request among this client's own mutations. */
   readonly sentTick: number;
   /** The staleness bound that came with the answer, in ms. */
   readonly grantedMs: number;

@@ -41,16 +41,16 @@ export class EventApplier {
     if (event.target.kind === "session") {
       const { sessionId } = event.target;
       const { revision, tenantId } = event;
-      const isNews = this.#known.bury(sessionId, { revision, tenantId, end: endOf(event) });
+      const isNew = this.#known.bury(sessionId, { revision, tenantId, end: endOf(event) });
       this.#noteLateAccept(this.#entries.drop(sessionId), event);
-      return isNews;
+      return isNew;
     }
-    const { isNews, hasEnded } = this.#known.cut(event);
+    const { isNew, hasEnded } = this.#known.cut(event);
     for (const { facts } of this.#entriesUnder(event)) {
       if (!hasEnded(facts.session, facts.issued)) continue;
       this.#noteLateAccept(this.#entries.drop(facts.session.sessionId), event);
     }
-    return isNews;
+    return isNew;
   }
 
   #applyChange(event: RevocationEvent): boolean {

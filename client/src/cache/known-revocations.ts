@@ -51,7 +51,7 @@ export class KnownRevocations {
     return this.#tombstones.get(sessionId);
   }
 
-  /** Remembers that a session ended. Returns true if that was news. */
+  /** Remembers that a session ended. Returns true if that was new. */
   bury(sessionId: string, tombstone: Tombstone): boolean {
     const known = this.#tombstones.get(sessionId);
     this.#tombstones.set(sessionId, {

@@ -9,7 +9,7 @@ import { isBelow } from "./verdict.js";
  * leases themselves are renewed in partition-state.ts.
  */
 
-/** Returns the newer lease of an entry: its own question's, or that of a Sync that covers it. */
+/** Returns the newer lease of an entry: its own request's, or that of a Sync that covers it. */
 export function leaseOf(entry: Entry, state: PartitionState, now: Instant): Lease {
   const own: Lease = entry;
   const { lease } = state;

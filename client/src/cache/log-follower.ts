@@ -20,8 +20,8 @@ export interface Changes {
 }
 
 /** A Sync on its way. */
-export interface SyncQuestion {
-  /** The time from which the lease counts: the reply may be as old as its question. */
+export interface PendingSync {
+  /** The time from which the lease counts: the reply may be as old as its request. */
   readonly sentAt: Instant;
   /** The position when it was sent, which it asks to continue. */
   readonly position: readonly Revision[];
@@ -60,7 +60,7 @@ export class LogFollower {
   );
   readonly #applyEvent: (event: RevocationEvent) => boolean;
 
-  /** Starts without a position. `applyEvent` gets each event once, in order; true means news. */
+  /** Starts without a position. `applyEvent` gets each event once, in order; true means it was new. */
   constructor(applyEvent: (event: RevocationEvent) => boolean) {
     this.#applyEvent = applyEvent;
   }
@@ -100,12 +100,12 @@ export class LogFollower {
   }
 
   /** Starts a Sync: its lease counts from `now`. */
-  ask(now: Instant): SyncQuestion {
+  ask(now: Instant): PendingSync {
     return { sentAt: now, position: this.position() };
   }
 
   /** Applies the reply to a Sync, then renews the leases that its heads prove. */
-  applySync(question: SyncQuestion, reply: SyncReply, receipt: SyncReceipt): SyncResult {
+  applySync(request: PendingSync, reply: SyncReply, receipt: SyncReceipt): SyncResult {
     const { grantedMs, now } = receipt;
     const changes = noChanges();
     for (const reset of reply.resets) this.#resetAll(reset, changes);
@@ -115,10 +115,10 @@ export class LogFollower {
     for (const head of reply.heads) {
       const state = this.partition(head.partition);
       this.#followGeneration(state, head, changes);
-      const proves = state.noteHead(head) && isNotBefore(head, question.position);
+      const proves = state.noteHead(head) && isNotBefore(head, request.position);
       if (proves && state.hasReached(head)) {
-        this.#renew(state, { sentAt: question.sentAt, grantedMs });
-        if (leaseHolds({ sentAt: question.sentAt, grantedMs }, now)) renewed += 1;
+        this.#renew(state, { sentAt: request.sentAt, grantedMs });
+        if (leaseHolds({ sentAt: request.sentAt, grantedMs }, now)) renewed += 1;
       } else if (proves) {
         hasMore = true;
       }

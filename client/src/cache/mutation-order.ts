@@ -1,13 +1,13 @@
 import { BoundedMap } from "../base/bounded-map.js";
 
 /**
- * The order of this client's questions and of the completions of its own mutations,
+ * The order of this client's requests and of the completions of its own mutations,
  * counted in ticks. No clock is involved.
  *
- * A question that was sent before a mutation of the same session completed may
+ * A request that was sent before a mutation of the same session completed may
  * have been answered without it, whatever its `as_of` says: the two travelled on
  * different connections. Such an answer is not kept, and no later caller joins
- * the question.
+ * the request.
  */
 export class MutationOrder {
   #tick = 0;
@@ -22,7 +22,7 @@ export class MutationOrder {
     });
   }
 
-  /** Returns the tick of a question that is sent now. */
+  /** Returns the tick of a request that is sent now. */
   next(): number {
     this.#tick += 1;
     return this.#tick;
@@ -38,7 +38,7 @@ export class MutationOrder {
     this.#floorTick = this.next();
   }
 
-  /** True if a question was sent after every mutation of the session completed. */
+  /** True if a request was sent after every mutation of the session completed. */
   isAfterAll(sessionId: string, sentTick: number): boolean {
     return sentTick > this.#floorTick && sentTick > (this.#completedAt.get(sessionId) ?? 0);
   }

@@ -5,11 +5,11 @@ import type { EntryTable, Facts } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
 import type { MutationOrder } from "./mutation-order.js";
 import type { PartitionState } from "./partition-state.js";
-import { isBelow, type FillRefusal, type Question } from "./verdict.js";
+import { isBelow, type FillRefusal, type PendingValidation } from "./verdict.js";
 
-/** The answer to a question, accepted for those who asked. */
+/** The answer to a request, accepted for those who asked. */
 interface AcceptedAnswer {
-  readonly question: Question;
+  readonly request: PendingValidation;
   readonly facts: Facts;
   readonly reply: ValidationReply;
 }
@@ -30,7 +30,7 @@ interface CacheState {
  * the answer lacks, or a later answer, may have come while it was on its way.
  */
 export function refusalToKeep(
-  { question, facts: { session, asOf }, reply }: AcceptedAnswer,
+  { request, facts: { session, asOf }, reply }: AcceptedAnswer,
   { state, entries, known, order, no }: CacheState,
 ): FillRefusal | undefined {
   if (!reply.cacheable) return "not-cacheable";
@@ -39,15 +39,19 @@ export function refusalToKeep(
   if (isBelow(asOf, state.floor)) return "below-floor";
   if (isBelow(asOf, known.markOf(session.sessionId))) return "marked";
   if (isBelow(asOf, known.latestCutoffCovering(session, asOf.partition))) return "below-cutoff";
-  if (!order.isAfterAll(question.sessionId, question.tick)) return "own-mutation";
+  if (!order.isAfterAll(request.sessionId, request.tick)) return "own-mutation";
   const entry = entries.get(session.sessionId);
   const kept = entry && { asOf: entry.facts.asOf, sentTick: entry.sentTick };
-  const isOld = isNewer(kept, asOf, question) || isNewer(no, asOf, question);
+  const isOld = isNewer(kept, asOf, request) || isNewer(no, asOf, request);
   return isOld ? "newer-answer" : undefined;
 }
 
-/** True if another answer knows of more than this one does, or of as much by a later question. */
-function isNewer(other: AnswerOrder | undefined, asOf: Revision, { tick }: Question): boolean {
+/** True if another answer knows of more than this one does, or of as much by a later request. */
+function isNewer(
+  other: AnswerOrder | undefined,
+  asOf: Revision,
+  { tick }: PendingValidation,
+): boolean {
   if (other === undefined) return false;
   const order = compareRevisions(other.asOf, asOf);
   return order > 0 || (order === 0 && other.sentTick > tick);

@@ -37,7 +37,7 @@ import { EntryTable, type Entry } from "./entry-table.js";
 import { EventApplier, type LateAccepts } from "./event-applier.js";
 import { KnownRevocations } from "./known-revocations.js";
 import { leaseOf, reaches } from "./lease-of-entry.js";
-import { LogFollower, type Changes, type SyncQuestion, type SyncResult } from "./log-follower.js";
+import { LogFollower, type Changes, type PendingSync, type SyncResult } from "./log-follower.js";
 import { MutationApplier } from "./mutation-applier.js";
 import { MutationOrder } from "./mutation-order.js";
 import type { OwnMutation } from "./own-mutation.js";
@@ -47,10 +47,10 @@ import {
   factsOf,
   isBehind,
   isBelow,
-  type AskedToken,
+  type TokenLookup,
   type FillRefusal,
   type Hit,
-  type Question,
+  type PendingValidation,
   type Verdict,
 } from "./verdict.js";
 
@@ -144,7 +144,7 @@ export class ValidationCache {
   }
 
   /** Answers a token from memory as of `now`, or with a miss. */
-  hit(token: AskedToken, now: Instant): Hit {
+  hit(token: TokenLookup, now: Instant): Hit {
     const denial = this.#denialOf(token.sessionId);
     if (denial !== undefined) return denial;
     const entry = this.#entryOf(token, now);
@@ -164,7 +164,7 @@ export class ValidationCache {
    * known to have ended, nor an entry from before what the caller has seen.
    */
   stale(
-    token: AskedToken & { readonly staleMaxMs: number },
+    token: TokenLookup & { readonly staleMaxMs: number },
     now: Instant,
   ): { readonly entry: Entry; readonly ageMs: number } | undefined {
     if (this.#denialOf(token.sessionId) !== undefined) return undefined;
@@ -185,7 +185,7 @@ export class ValidationCache {
   }
 
   /** Starts a validation that is sent at `now`. */
-  ask(sessionId: string, now: Instant): Question {
+  ask(sessionId: string, now: Instant): PendingValidation {
     const { applied, floor } = this.#log.partition(partitionOf(sessionId));
     return {
       sessionId,
@@ -197,9 +197,9 @@ export class ValidationCache {
     };
   }
 
-  /** True if a caller that asks now may be given the answer to an earlier question. */
-  isJoinable(question: Question): boolean {
-    const { sessionId, tick, era, appliedAtSend, floorAtSend } = question;
+  /** True if a caller that asks now may be given the answer to an earlier request. */
+  isJoinable(request: PendingValidation): boolean {
+    const { sessionId, tick, era, appliedAtSend, floorAtSend } = request;
     if (era !== this.#era || !this.#order.isAfterAll(sessionId, tick)) return false;
     // The answer may lack a change heard of since (I10). One of many sessions raises the floor.
     const { floor } = this.#log.partition(partitionOf(sessionId));
@@ -211,20 +211,20 @@ export class ValidationCache {
   }
 
   /** Judges an answer at `now`, for a caller that asked or joined. It changes nothing. */
-  judge(question: Question, reply: ValidationReply, now: Instant): Verdict {
-    const age = ageMs(question.sentAt, now);
+  judge(request: PendingValidation, reply: ValidationReply, now: Instant): Verdict {
+    const age = ageMs(request.sentAt, now);
     if (age > this.#directBoundMs(reply)) return { kind: "discard", cause: "too-old" };
-    if (question.era !== this.#era || isBehind(question, reply)) {
+    if (request.era !== this.#era || isBehind(request, reply)) {
       return { kind: "discard", cause: "behind" };
     }
     if (reply.outcome !== "valid") {
       return { kind: "deny", outcome: reply.outcome, ended: reply.ended };
     }
     const facts = factsOf(reply);
-    if (facts?.session.sessionId !== question.sessionId) {
+    if (facts?.session.sessionId !== request.sessionId) {
       return { kind: "discard", cause: "unusable" };
     }
-    const denial = this.#denialOf(question.sessionId);
+    const denial = this.#denialOf(request.sessionId);
     if (denial !== undefined) return { ...denial, kind: "deny" };
     const ended = this.#known.cutoffEndOf(facts.session, facts.issued);
     if (ended !== undefined) return { kind: "deny", outcome: "revoked", ended };
@@ -233,24 +233,24 @@ export class ValidationCache {
   }
 
   /**
-   * Keeps an answer if it may be kept, once for each question. Returns the reason
+   * Keeps an answer if it may be kept, once for each request. Returns the reason
    * if it was not; undefined if it was, or if there was nothing to keep.
    */
   fill(
-    question: Question,
+    request: PendingValidation,
     answer: { readonly digest: string; readonly reply: ValidationReply },
     now: Instant,
   ): FillRefusal | undefined {
     const { digest, reply } = answer;
-    const verdict = this.judge(question, reply, now);
+    const verdict = this.judge(request, reply, now);
     if (verdict.kind === "deny") {
-      if (this.#entries.get(question.sessionId)?.digest === digest) this.drop(question.sessionId);
-      this.#denials.note(digest, reply.asOf, question.tick);
+      if (this.#entries.get(request.sessionId)?.digest === digest) this.drop(request.sessionId);
+      this.#denials.note(digest, reply.asOf, request.tick);
     }
     if (verdict.kind !== "accept") return undefined;
     const { facts } = verdict;
     const refusal = refusalToKeep(
-      { question, facts, reply },
+      { request, facts, reply },
       {
         state: this.#log.partition(facts.asOf.partition),
         entries: this.#entries,
@@ -263,8 +263,8 @@ export class ValidationCache {
     this.#entries.put({
       digest,
       facts,
-      sentAt: question.sentAt,
-      sentTick: question.tick,
+      sentAt: request.sentAt,
+      sentTick: request.tick,
       grantedMs: verdict.grantedMs,
       lastHitWallMs: Number.NEGATIVE_INFINITY,
       renewal: 0,
@@ -279,15 +279,15 @@ export class ValidationCache {
   }
 
   /** Starts a Sync that is sent at `now`. */
-  askSync(now: Instant): SyncQuestion {
+  askSync(now: Instant): PendingSync {
     return this.#log.ask(now);
   }
 
-  /** Applies the reply to a Sync, which arrived at `now`. The lease counts from the question. */
-  applySync(question: SyncQuestion, reply: SyncReply, now: Instant): SyncResult {
+  /** Applies the reply to a Sync, which arrived at `now`. The lease counts from the request. */
+  applySync(request: PendingSync, reply: SyncReply, now: Instant): SyncResult {
     this.#lastHeardAt = now;
     const grantedMs = this.#grantedMs(reply.maxStalenessMs);
-    return this.#log.applySync(question, reply, { grantedMs, now });
+    return this.#log.applySync(request, reply, { grantedMs, now });
   }
 
   /** Applies the effect of one of this client's own calls, before its promise resolves. */
@@ -303,7 +303,7 @@ export class ValidationCache {
 
   /**
    * Forgets everything, because revisions of another deployment compare with none
-   * that is known here. Questions on their way are void.
+   * that is known here. Requests on their way are void.
    */
   forgetEverything(): void {
     this.#era += 1;

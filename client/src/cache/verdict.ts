@@ -4,7 +4,7 @@ import type { SessionEnd, ValidationOutcome, ValidationReply } from "../base/ses
 import type { Entry, Facts } from "./entry-table.js";
 
 /** A token that memory is asked about. */
-export interface AskedToken {
+export interface TokenLookup {
   readonly sessionId: string;
   readonly digest: string;
   /** The least revision that the answer must have. */
@@ -12,17 +12,17 @@ export interface AskedToken {
 }
 
 /** A validation on its way. */
-export interface Question {
+export interface PendingValidation {
   readonly sessionId: string;
-  /** The time from which the entry's lease counts: the answer may be as old as its question. */
+  /** The time from which the entry's lease counts: the answer may be as old as its request. */
   readonly sentAt: Instant;
-  /** The place of the question among this client's own mutations. */
+  /** The place of the request among this client's own mutations. */
   readonly tick: number;
   /** The revision that had been applied; an answer from before it is behind. */
   readonly appliedAtSend: Revision | undefined;
   /** The floor of its partition, which rises by a change that the answer may lack. */
   readonly floorAtSend: Revision | undefined;
-  /** The times that everything had been forgotten. A question of an earlier era is void. */
+  /** The times that everything had been forgotten. A request of an earlier era is void. */
   readonly era: number;
 }
 
@@ -54,7 +54,7 @@ export type Verdict =
       readonly outcome: Exclude<ValidationOutcome, "valid">;
       readonly ended: SessionEnd | undefined;
     }
-  /** The answer may not be used at all. The question may be asked again. */
+  /** The answer may not be used at all. The request may be asked again. */
   | { readonly kind: "discard"; readonly cause: "too-old" | "behind" | "unusable" };
 
 /** The reason why an answer was not kept. */
@@ -74,8 +74,8 @@ export function isBelow(revision: Revision, bound: Revision | undefined): boolea
 }
 
 /** True if an answer is older than what had been applied when it was asked for (I10). */
-export function isBehind(question: Question, reply: ValidationReply): boolean {
-  return reply.asOf !== undefined && isBelow(reply.asOf, question.appliedAtSend);
+export function isBehind(request: PendingValidation, reply: ValidationReply): boolean {
+  return reply.asOf !== undefined && isBelow(reply.asOf, request.appliedAtSend);
 }
 
 /** Reads the facts of a VALID answer; undefined if it lacks one that is needed to check it. */

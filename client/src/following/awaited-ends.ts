@@ -10,21 +10,21 @@ import { EntryTable, type Facts } from "../cache/entry-table.js";
 import { endOf } from "../cache/event-applier.js";
 import type { Changes } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import { isBelow, type Question, type Verdict } from "../cache/verdict.js";
-import type { Grounds } from "../validating/answered.js";
-import type { Followed } from "../validating/asked.js";
+import { isBelow, type PendingValidation, type Verdict } from "../cache/verdict.js";
+import type { Followed } from "../validating/validation-input.js";
+import type { Grounds } from "../validating/validation-result.js";
 import type { EndedSession } from "./ended-session.js";
 import { mayConcern } from "./followers.js";
 import { PacedQueue } from "./paced-queue.js";
 
 /**
- * The pause after a question that told neither an end nor a time, in ms. It doubles from the
+ * The pause after a request that told neither an end nor a time, in ms. It doubles from the
  * longest that an authority may ask for to half of the usual retention of an ended session.
  */
 const RETRY_MIN_MS = 5_000;
 const RETRY_MAX_MS = 5 * 60_000;
 /** The ends that are remembered as told. One is needed only while an older answer is on its way. */
-const TOLD_MAX = 10_000;
+const NOTIFIED_MAX = 10_000;
 
 /** The parts, the bound and the functions that it uses. */
 interface AwaitedEndsOptions {
@@ -33,7 +33,7 @@ interface AwaitedEndsOptions {
   readonly sessionsMax: number;
   /** Asks the authority about a session, without a token and without using it. */
   peek(followed: Followed): Promise<ValidationReply>;
-  tell(ended: EndedSession): void;
+  notify(ended: EndedSession): void;
 }
 
 /** A session whose end is awaited. */
@@ -54,7 +54,7 @@ export class AwaitedEnds {
   readonly #options: AwaitedEndsOptions;
   readonly #sessions: EntryTable<Awaited>;
   readonly #due: PacedQueue<Awaited>;
-  readonly #told = new BoundedMap<string, true>(TOLD_MAX, () => undefined);
+  readonly #notified = new BoundedMap<string, true>(NOTIFIED_MAX, () => undefined);
   #dropped = 0;
   #isStarted = false;
 
@@ -85,15 +85,15 @@ export class AwaitedEnds {
     for (const { timer } of this.#sessions.values()) timer?.cancel();
     this.#sessions.clear();
     this.#due.clear();
-    this.#told.clear();
+    this.#notified.clear();
   }
 
   /** Holds the session of an answer about a token, if that is valid. */
-  onAnswer(question: Question, reply: ValidationReply): void {
+  onAnswer(request: PendingValidation, reply: ValidationReply): void {
     if (!this.#isStarted) return;
     const { cache, clock } = this.#options;
-    const verdict = cache.judge(question, reply, instantOf(clock));
-    if (verdict.kind === "accept") this.#hold({ facts: verdict.facts, sentAt: question.sentAt });
+    const verdict = cache.judge(request, reply, instantOf(clock));
+    if (verdict.kind === "accept") this.#hold({ facts: verdict.facts, sentAt: request.sentAt });
   }
 
   /** Tells the ends that events name, and asks where one may have been missed. */
@@ -126,7 +126,7 @@ export class AwaitedEnds {
 
   #hold(grounds: Grounds): void {
     const { facts } = grounds;
-    if (this.#told.get(facts.session.sessionId) === true) return;
+    if (this.#notified.get(facts.session.sessionId) === true) return;
     const before = this.#sessions.get(facts.session.sessionId);
     if (before !== undefined) this.#unschedule(before);
     const awaited = { facts, timer: undefined, retryMs: RETRY_MIN_MS, idledOut: undefined };
@@ -139,14 +139,14 @@ export class AwaitedEnds {
     const { cache, clock } = this.#options;
     // An end is told whatever the family, so any revision does where none is known.
     const { session, issued, tokenFamily = issued } = awaited.facts;
-    const question = cache.ask(session.sessionId, instantOf(clock));
+    const request = cache.ask(session.sessionId, instantOf(clock));
     try {
       const reply = await this.#options.peek({ session, tokenFamily });
       if (!this.#has(awaited)) return 0;
-      const verdict = cache.judge(question, { ...reply, session }, instantOf(clock));
+      const verdict = cache.judge(request, { ...reply, session }, instantOf(clock));
       if (verdict.kind === "discard") this.#retry(awaited);
       else if (verdict.kind === "deny") this.#onNo(awaited, verdict, reply.recoverableForMs);
-      else this.#onLive(awaited, { facts: verdict.facts, sentAt: question.sentAt });
+      else this.#onLive(awaited, { facts: verdict.facts, sentAt: request.sentAt });
       return 0;
     } catch (thrown) {
       if (this.#has(awaited)) this.#retry(awaited);
@@ -178,7 +178,7 @@ export class AwaitedEnds {
     } else if (outcome === "revoked" || ended?.reason === "replaced") {
       this.#end(awaited, "revoked", ended);
     } else {
-      // It lives with another token family, or an authority of before cannot read the question.
+      // It lives with another token family, or an authority of before cannot read the request.
       this.#retry(awaited);
     }
   }
@@ -203,10 +203,10 @@ export class AwaitedEnds {
     const { session } = awaited.facts;
     this.#unschedule(awaited);
     this.#sessions.drop(session.sessionId);
-    this.#told.set(session.sessionId, true);
+    this.#notified.set(session.sessionId, true);
     // The answer may be ahead of its event, and a listener must not find the session valid.
     this.#options.cache.drop(session.sessionId);
-    this.#options.tell({
+    this.#options.notify({
       session,
       cause: ended?.reason === "replaced" ? "replaced" : cause,
       ended,

@@ -8,9 +8,9 @@ import { sessionIdOf, Token } from "../base/token.js";
 import type { Changes } from "../cache/log-follower.js";
 import type { PartitionState } from "../cache/partition-state.js";
 import { Backoff } from "../freshness/backoff.js";
-import type { Answered } from "../validating/answered.js";
+import type { ValidationResult } from "../validating/validation-result.js";
 import type { Validation } from "../validating/validation.js";
-import { SessionCheck, type FollowerState, type Questions } from "./session-check.js";
+import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.js";
 import { UnprovenPartitions } from "./unproven-partitions.js";
 
 /** A session that is followed for as long as a connection lives. */
@@ -31,7 +31,7 @@ interface FollowersOptions {
   readonly followersMax: number;
   /** The time for which nobody may be able to say that a session lives, in ms. */
   readonly unprovenMaxMs: number;
-  readonly questions: Questions;
+  readonly queries: SessionQueries;
   /** Returns the position that the cache has reached in each partition, and the last proof of it. */
   partitions(): readonly Pick<PartitionState, "applied" | "lease">[];
   /** Returns the staleness bound as it is known now, in ms. */
@@ -89,7 +89,7 @@ export class Followers {
 
   constructor(options: FollowersOptions) {
     this.#options = options;
-    this.#sessionCheck = new SessionCheck(options.questions);
+    this.#sessionCheck = new SessionCheck(options.queries);
   }
 
   get count(): number {
@@ -247,7 +247,7 @@ export class Followers {
   #onValid(
     follower: Follower,
     { session, superseded }: Extract<Validation, { kind: "valid" }>,
-    grounds: Answered["grounds"],
+    grounds: ValidationResult["grounds"],
   ): void {
     // An answer about a followed session brings none: the one known keeps its old deadlines.
     const isTold = session !== follower.session;
@@ -278,7 +278,7 @@ export class Followers {
    */
   #leftMs(
     session: Session,
-    grounds: Answered["grounds"],
+    grounds: ValidationResult["grounds"],
     authorityTime: Follower["authorityTime"],
   ): number {
     const now = instantOf(this.#options.clock);

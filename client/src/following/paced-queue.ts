@@ -1,13 +1,13 @@
 import type { Clock, Timer } from "../base/clock.js";
 
 /**
- * The questions of one round, and the pause before it, in ms: 160 a second at most. That is about
+ * The requests of one round, and the pause before it, in ms: 160 a second at most. That is about
  * three times what 100,000 sessions with an idle timeout of 30 minutes need, and no herd after a reset.
  */
 const ROUND_MAX = 16;
 const PAUSE_MS = 100;
 
-/** Questions that no request waits for, asked a few at a time in the order they came. */
+/** Requests that no request waits for, asked a few at a time in the order they came. */
 export class PacedQueue<Item> {
   readonly #clock: Clock;
   readonly #ask: (item: Item) => Promise<number>;

@@ -2,23 +2,23 @@ import { SessionAuthorityError } from "../base/errors.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
 import type { Token } from "../base/token.js";
-import type { Answered } from "../validating/answered.js";
-import type { Followed } from "../validating/asked.js";
+import type { Followed } from "../validating/validation-input.js";
+import type { ValidationResult } from "../validating/validation-result.js";
 import type { Validation } from "../validating/validation.js";
 
 /** The ways to ask about a session. None of them counts as a use. */
-export interface Questions {
+export interface SessionQueries {
   /** Answers a follower's token from memory; undefined if the authority has to be asked. */
-  recall(follower: FollowerState): Answered | undefined;
+  recall(follower: FollowerState): ValidationResult | undefined;
   /** Asks the authority about a token. */
-  ask(follower: FollowerState): Promise<Answered>;
+  ask(follower: FollowerState): Promise<ValidationResult>;
   /** Asks the authority about a session and its token family. */
-  askFollowed(followed: Followed, minRevision: Revision | undefined): Promise<Answered>;
+  askFollowed(followed: Followed, minRevision: Revision | undefined): Promise<ValidationResult>;
   /** Reads a session by its id. */
   read(follower: FollowerState): Promise<Session>;
 }
 
-/** The knowledge of one follower that a question is made of. */
+/** The knowledge of one follower that a request is made of. */
 export interface FollowerState {
   readonly tenantId: string;
   readonly token: Token;
@@ -42,21 +42,21 @@ export interface FollowerState {
  * nothing but a PERIODIC rotation retired it, the session is read by its id.
  */
 export class SessionCheck {
-  readonly #questions: Questions;
+  readonly #queries: SessionQueries;
   /** False once the authority said that this service may not read: it would say so each time. */
   #mayRead = true;
 
-  constructor(questions: Questions) {
-    this.#questions = questions;
+  constructor(queries: SessionQueries) {
+    this.#queries = queries;
   }
 
   /** Asks once. Rejects for nothing that a caller could expect. */
-  async run(follower: FollowerState): Promise<Answered> {
+  async run(follower: FollowerState): Promise<ValidationResult> {
     const { session, tokenFamily, minRevision } = follower;
-    const known = this.#questions.recall(follower);
+    const known = this.#queries.recall(follower);
     if (known !== undefined) return known;
     if (session === undefined || tokenFamily === undefined) return await this.#byToken(follower);
-    const answer = await this.#questions.askFollowed({ session, tokenFamily }, minRevision);
+    const answer = await this.#queries.askFollowed({ session, tokenFamily }, minRevision);
     if (!isFamilyUnknown(answer.validation)) return answer;
     const byToken = await this.#byToken(follower);
     // The session is there: only its oldest tokens are forgotten.
@@ -64,8 +64,8 @@ export class SessionCheck {
     return isForgotten ? answer : byToken;
   }
 
-  async #byToken(follower: FollowerState): Promise<Answered> {
-    const answer = await this.#questions.ask(follower);
+  async #byToken(follower: FollowerState): Promise<ValidationResult> {
+    const answer = await this.#queries.ask(follower);
     const { validation } = answer;
     // A token that was valid and is not found any more was retired long ago, or its session is gone.
     const mayBeRetired =
@@ -77,7 +77,7 @@ export class SessionCheck {
   async #read(follower: FollowerState, answer: Validation): Promise<Validation> {
     if (!this.#mayRead) return { kind: "unavailable", reason: "caller-not-allowed" };
     try {
-      const session = await this.#questions.read(follower);
+      const session = await this.#queries.read(follower);
       if (session.state !== "active") return answer;
       return {
         kind: "valid",
@@ -98,7 +98,7 @@ export class SessionCheck {
 
 /**
  * True if the answer is not about the family: ROTATED without an end also stands for a family
- * that the record does not tell, and an authority of before reads the question as one without
+ * that the record does not tell, and an authority of before reads the request as one without
  * a token, which is malformed.
  */
 function isFamilyUnknown(answer: Validation): boolean {

@@ -2,7 +2,7 @@ import { ageMs, type Instant } from "../base/instant.js";
 import type { Lease } from "../cache/partition-state.js";
 
 /** The limits of a look at the partitions. */
-interface Look {
+interface CheckLimits {
   readonly now: Instant;
   /** The staleness bound as it is known now, in ms: a proof is missed from then on. */
   readonly boundMs: number;
@@ -21,7 +21,7 @@ export class UnprovenPartitions {
   /** Looks at the last proof of each partition. One that is found is counted anew from now on. */
   find(
     proofs: readonly (Pick<Lease, "sentAt"> | undefined)[],
-    { now, boundMs, unprovenMaxMs }: Look,
+    { now, boundMs, unprovenMaxMs }: CheckLimits,
   ): ReadonlySet<number> {
     const found = new Set<number>();
     for (const [partition, proof] of proofs.entries()) {

@@ -54,8 +54,8 @@ export class FailureReport {
   readonly #failing = new Map<FreshnessCall, SessionAuthorityError>();
   #last: NotedFailure | undefined;
   #lastingSyncs = 0;
-  #told: FailureCause | undefined;
-  #toldAtMs: readonly number[] = [];
+  #logged: FailureCause | undefined;
+  #loggedAtMs: readonly number[] = [];
   #troubledSinceMs = 0;
 
   constructor(clock: Clock, logger: Logger | undefined) {
@@ -80,22 +80,22 @@ export class FailureReport {
     this.#failing.set(call, error);
     this.#last = { call, cause, at: instantOf(this.#clock) };
     if (call === "sync") this.#lastingSyncs = LASTING.has(cause) ? this.#lastingSyncs + 1 : 0;
-    this.#tell();
+    this.#logState();
   }
 
   /** Notes that a Sync was answered, or that the stream opened. */
   answered(call: FreshnessCall): void {
     this.#failing.delete(call);
     if (call === "sync") this.#lastingSyncs = 0;
-    this.#tell();
+    this.#logState();
   }
 
   /** Tells the log if the cause is another than it was told last. Sync decides: memory needs it. */
-  #tell(): void {
+  #logState(): void {
     const error = this.#failing.get("sync") ?? this.#failing.get("stream");
     const cause = error && causeOf(error);
-    if (cause === this.#told || !this.#takeLine()) return;
-    this.#told = cause;
+    if (cause === this.#logged || !this.#takeLine()) return;
+    this.#logged = cause;
     if (error === undefined) {
       const afterMs = Math.round(this.#clock.monotonicMs() - this.#troubledSinceMs);
       this.#logger?.info("revocations arrive again", { afterMs });
@@ -108,9 +108,9 @@ export class FailureReport {
 
   #takeLine(): boolean {
     const nowMs = this.#clock.monotonicMs();
-    this.#toldAtMs = this.#toldAtMs.filter((atMs) => nowMs - atMs < 60_000);
-    if (this.#toldAtMs.length >= LINES_PER_MINUTE) return false;
-    this.#toldAtMs = [...this.#toldAtMs, nowMs];
+    this.#loggedAtMs = this.#loggedAtMs.filter((atMs) => nowMs - atMs < 60_000);
+    if (this.#loggedAtMs.length >= LINES_PER_MINUTE) return false;
+    this.#loggedAtMs = [...this.#loggedAtMs, nowMs];
     return true;
   }
 }

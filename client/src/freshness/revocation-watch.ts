@@ -42,7 +42,7 @@ interface RevocationWatchOptions {
 }
 
 /** The interval at which a caller of `ready` looks again, in ms. Its timer keeps the process alive. */
-const LOOK_AGAIN_MS = 1_000;
+const RECHECK_MS = 1_000;
 
 /**
  * Keeps the cache up to date: Sync for safety, the stream for latency. It starts
@@ -176,7 +176,7 @@ export class RevocationWatch {
         signal?.removeEventListener("abort", wake);
         resolve();
       };
-      const timer = clock.setTimer(LOOK_AGAIN_MS, wake, "keeps-alive");
+      const timer = clock.setTimer(RECHECK_MS, wake, "keeps-alive");
       this.#waiting.add(wake);
       signal?.addEventListener("abort", wake);
     });

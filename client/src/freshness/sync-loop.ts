@@ -3,7 +3,7 @@ import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.j
 import type { SyncReply } from "../base/event.js";
 import { instantOf } from "../base/instant.js";
 import { retryAfterMsOf } from "../base/retry-after.js";
-import type { SyncQuestion } from "../cache/log-follower.js";
+import type { PendingSync } from "../cache/log-follower.js";
 import { Backoff, startOverPauseMs } from "./backoff.js";
 import { isPositionRefused, type FreshnessContext } from "./freshness-context.js";
 
@@ -88,24 +88,24 @@ export class SyncLoop {
   async #ask(): Promise<void> {
     const asking = { state: "asking" } as const;
     this.#state = asking;
-    const question = this.#context.cache.askSync(instantOf(this.#context.clock));
+    const request = this.#context.cache.askSync(instantOf(this.#context.clock));
     const stale = this.#hooks.takeStaleReport();
     this.#context.counters.syncs += 1;
-    const answer = await this.#send(question, stale);
+    const answer = await this.#send(request, stale);
     if (answer instanceof SessionAuthorityError) this.#hooks.returnStaleReport(stale);
     if (this.#state !== asking) return;
-    if (answer instanceof SessionAuthorityError) this.#fail(question, answer);
-    else this.#apply(question, answer);
+    if (answer instanceof SessionAuthorityError) this.#fail(request, answer);
+    else this.#apply(request, answer);
     this.#hooks.onSettled();
   }
 
   async #send(
-    question: SyncQuestion,
+    request: PendingSync,
     stale: StaleReport,
   ): Promise<SyncReply | SessionAuthorityError> {
     const call = {
       ...this.#context.watchCall(),
-      position: question.position,
+      position: request.position,
       staleAllowed: stale.isAllowed,
       staleAccepts: stale.accepts,
     };
@@ -116,24 +116,24 @@ export class SyncLoop {
     }
   }
 
-  #apply(question: SyncQuestion, reply: SyncReply): void {
+  #apply(request: PendingSync, reply: SyncReply): void {
     const { cache, clock } = this.#context;
     if (!this.#context.meetSource(reply)) return;
     this.#context.failures.answered("sync");
     const before = cache.position();
-    const { changes, hasMore } = cache.applySync(question, reply, instantOf(clock));
+    const { changes, hasMore } = cache.applySync(request, reply, instantOf(clock));
     this.#context.learnBound(reply.maxStalenessMs);
     this.#backoff.reset();
     this.#context.report(changes);
     // Without progress there is nothing to be gained by asking at once.
     const isMoving = hasMore && !isSame(before, cache.position());
-    const elapsedMs = clock.monotonicMs() - question.sentAt.monotonicMs;
+    const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
     this.#schedule(isMoving ? 0 : this.#intervalMs() - elapsedMs);
   }
 
-  #fail(question: SyncQuestion, error: SessionAuthorityError): void {
+  #fail(request: PendingSync, error: SessionAuthorityError): void {
     this.#context.counters.syncFailures += 1;
-    if (question.position.length > 0 && isPositionRefused(error)) {
+    if (request.position.length > 0 && isPositionRefused(error)) {
       this.#context.startOver(error.reason);
       return;
     }

@@ -2,7 +2,7 @@ import { SessionAuthorityError } from "../base/errors.js";
 import type { AttributeVersion, Session } from "../base/session.js";
 import { recoverableIdOf, sessionIdOf, Token, type TokenLike } from "../base/token.js";
 import { readOptions } from "../options/read-options.js";
-import { isOwnedAsAsked, sessionNotFound } from "../transport/owned-session.js";
+import { hasExpectedOwner, sessionNotFound } from "../transport/owned-session.js";
 import type {
   CallOptions,
   CreateReply,
@@ -88,7 +88,7 @@ export class Mutations {
     };
     const session = await this.#calls.transport.get(call, this.#calls.callOptions(options));
     // An authority of before does not know of owners.
-    if (!isOwnedAsAsked(session, call)) throw sessionNotFound(sessionId);
+    if (!hasExpectedOwner(session, call)) throw sessionNotFound(sessionId);
     return session;
   }
 

@@ -6,7 +6,7 @@ import type { RevocationWatch } from "../freshness/revocation-watch.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import type { CallOptions, GetCall, Transport } from "../transport/transport.js";
 import type { RequestOptions } from "./mutation-options.js";
-import { ownerAsked, type OwnerCondition } from "./owner.js";
+import { expectedOwner, type OwnerCondition } from "./owner.js";
 
 /** The options of the client, and the one tenant that the calls are for. */
 type TenantOptions = ResolvedOptions & { readonly tenantId: string };
@@ -70,6 +70,6 @@ export class OwnCalls {
   }
 
   owner(options: OwnerCondition): Pick<GetCall, "tenantId" | "subject"> {
-    return { tenantId: this.options.tenantId, subject: ownerAsked(options) };
+    return { tenantId: this.options.tenantId, subject: expectedOwner(options) };
   }
 }

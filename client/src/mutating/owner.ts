@@ -41,7 +41,7 @@ export function ownerToCreate({ subject, anonymous }: OwnerCondition): string {
  * Reads the owner that a session must have; empty for nobody's, undefined for anybody's. A
  * subject that is given and missing would switch the check off, so it is refused.
  */
-export function ownerAsked(options: OwnerCondition): string | undefined {
+export function expectedOwner(options: OwnerCondition): string | undefined {
   if (!("subject" in options) && options.anonymous !== true) return undefined;
   return ownerToCreate(options);
 }

@@ -309,19 +309,19 @@ function tenantIdsOf({ tenantId, tenantIds }: SessionClientOptions): readonly st
 
 /** Wraps a logger so that one that throws does not end the loops that keep the promise. */
 function quiet(logger: Logger): Logger {
-  function tell(level: keyof Logger, ...said: Parameters<Logger["info"]>): void {
+  function write(level: keyof Logger, ...args: Parameters<Logger["info"]>): void {
     try {
-      logger[level](...said);
+      logger[level](...args);
     } catch {
       // There is nobody left to tell.
     }
   }
   return {
-    info: (...said) => {
-      tell("info", ...said);
+    info: (...args) => {
+      write("info", ...args);
     },
-    warn: (...said) => {
-      tell("warn", ...said);
+    warn: (...args) => {
+      write("warn", ...args);
     },
   };
 }

@@ -28,7 +28,7 @@ export class Listeners<Event> {
     };
   }
 
-  tell(event: Event): void {
+  notify(event: Event): void {
     for (const { listener } of this.#listeners) {
       try {
         const returned = listener(event);

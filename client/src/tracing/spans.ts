@@ -48,7 +48,7 @@ export function detached<Result>(work: () => Result): Result {
   return context.with(ROOT_CONTEXT, work);
 }
 
-/** Runs `ask` in the span of a miss. That covers retries, and the wait for another's question. */
+/** Runs `ask` in the span of a miss. That covers retries, and the wait for another's request. */
 export async function traceMiss<Answer extends TracedAnswer>(
   tracer: Tracer,
   ask: () => Promise<Answer>,

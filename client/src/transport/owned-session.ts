@@ -55,14 +55,14 @@ export async function changeOwned<Reply>(
     isUnknown = refusal.applied === "unknown";
   }
   try {
-    return await changeAfterLook();
+    return await changeAfterOwnerCheck();
   } catch (thrown) {
     throw asKnown(toSessionAuthorityError(thrown), isUnknown);
   }
 
-  async function changeAfterLook(): Promise<Reply> {
+  async function changeAfterOwnerCheck(): Promise<Reply> {
     try {
-      if (!isOwnedAsAsked(await read(left()), session)) return notFound();
+      if (!hasExpectedOwner(await read(left()), session)) return notFound();
     } catch (thrown) {
       if (toSessionAuthorityError(thrown).reason !== "session-not-found") throw thrown;
       return notFound();
@@ -72,7 +72,7 @@ export async function changeOwned<Reply>(
 }
 
 /** True if a session is of the tenant, and of the subject if one was given, that a call names. */
-export function isOwnedAsAsked(session: Session, { tenantId, subject }: GetCall): boolean {
+export function hasExpectedOwner(session: Session, { tenantId, subject }: GetCall): boolean {
   return session.tenantId === tenantId && (subject === undefined || session.subject === subject);
 }
 

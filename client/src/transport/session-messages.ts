@@ -48,7 +48,7 @@ import {
 } from "./wire-values.js";
 
 /**
- * Writes a question about a token. It never carries requirements, a binding or
+ * Writes a request about a token. It never carries requirements, a binding or
  * an audience: the client checks those itself, because it caches facts and never
  * verdicts.
  */
@@ -70,7 +70,7 @@ export function toValidateRequest(call: ValidateCall): wire.ValidateSessionReque
 }
 
 /**
- * Reads the answer to a question: about a token it must have a session, about a followed
+ * Reads the answer to a request: about a token it must have a session, about a followed
  * session it never has one. A missing duration is zero, so that nothing is kept by it.
  */
 export function fromValidateResponse(

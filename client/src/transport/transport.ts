@@ -310,7 +310,7 @@ export interface WatchStream {
  */
 export interface Transport {
   validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply>;
-  /** Asks up to 256 questions, without retries. Where it is missing, each is asked alone. */
+  /** Asks up to 256 requests, without retries. Where it is missing, each is asked alone. */
   validateBatch?(calls: readonly ValidateCall[], options: CallOptions): Promise<BatchReply>;
   /** Reports uses, at most 1,000. Returns their outcomes in the same order. */
   touch(uses: readonly SessionUse[], options: CallOptions): Promise<readonly ValidationOutcome[]>;
@@ -343,7 +343,7 @@ export interface FollowedSession {
   readonly tokenFamily: Revision;
 }
 
-/** A question about one token, or about a followed session. */
+/** A request about one token, or about a followed session. */
 export interface ValidateCall {
   /** Empty where `anyTenant` is given: the tenants to look among, or none for all. */
   readonly tenantId: string;
@@ -356,5 +356,5 @@ export interface ValidateCall {
   readonly minRevision: Revision | undefined;
 }
 
-/** The answer to each question of a batch, or its own failure, in the order of the questions. */
+/** The answer to each request of a batch, or its own failure, in the order of the requests. */
 export type BatchReply = readonly (ValidationReply | SessionAuthorityError)[];

@@ -3,7 +3,7 @@ import type { Facts } from "../cache/entry-table.js";
 import { isSameAddress } from "./address.js";
 
 /** The conditions of a call with every default filled in. */
-export interface AskedConditions {
+export interface ResolvedConditions {
   readonly audienceClientIds: readonly string[];
   readonly binding:
     | { readonly ipAddress: string; readonly userAgent: string; readonly deviceId: string }
@@ -34,7 +34,7 @@ const MET: ConditionVerdict = { kind: "met", bindingWarnings: NO_FIELDS };
  */
 export function checkConditions(
   facts: Facts,
-  asked: AskedConditions | undefined,
+  asked: ResolvedConditions | undefined,
   ageMs: number,
 ): ConditionVerdict {
   if (asked === undefined) return MET;
@@ -67,7 +67,7 @@ function isRecent(
 
 function compareBinding(
   { session }: Facts,
-  presented: AskedConditions["binding"],
+  presented: ResolvedConditions["binding"],
 ): { readonly mismatches: readonly BindingField[]; readonly warnings: readonly BindingField[] } {
   const { bindingPolicy: policy, device } = session;
   if (presented === undefined) return { mismatches: NO_FIELDS, warnings: NO_FIELDS };

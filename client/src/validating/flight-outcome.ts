@@ -5,12 +5,12 @@ import {
 } from "../base/errors.js";
 import type { Arrival } from "./single-flight.js";
 
-/** The outcome of one question: an answer to judge, or the reason there is none. */
+/** The outcome of one request: an answer to judge, or the reason there is none. */
 type FlightOutcome =
   | { readonly kind: "answered"; readonly arrival: Arrival }
   | { readonly kind: "failed"; readonly error: SessionAuthorityError };
 
-/** Waits for an answer until this caller gives up; the question goes on without it. */
+/** Waits for an answer until this caller gives up; the request goes on without it. */
 export async function settled(
   arrival: Promise<Arrival>,
   signal: AbortSignal | undefined,

@@ -1,16 +1,16 @@
 import type { ValidationReply } from "../base/session.js";
-import type { Question } from "../cache/verdict.js";
+import type { PendingValidation } from "../cache/verdict.js";
 
 /** The key of a validation, and its last handover to the transport (P-112). */
 export interface Sending {
   readonly key: string;
   /** Undefined while it waits for its batch. */
-  question: Question | undefined;
+  request: PendingValidation | undefined;
 }
 
-/** An answer of the authority, with the question as it was sent. */
+/** An answer of the authority, with the request as it was sent. */
 export interface Arrival {
-  readonly question: Question;
+  readonly request: PendingValidation;
   readonly reply: ValidationReply;
 }
 
@@ -37,11 +37,11 @@ export class SingleFlight {
     return this.#count;
   }
 
-  /** Finds the flight of a token, if it is not sent yet or `isJoinable` accepts its question. */
-  find(key: string, isJoinable: (question: Question) => boolean): Flight | undefined {
+  /** Finds the flight of a token, if it is not sent yet or `isJoinable` accepts its request. */
+  find(key: string, isJoinable: (request: PendingValidation) => boolean): Flight | undefined {
     const flight = this.#flights.get(key);
-    const question = flight?.sending.question;
-    return question === undefined || isJoinable(question) ? flight : undefined;
+    const request = flight?.sending.request;
+    return request === undefined || isJoinable(request) ? flight : undefined;
   }
 
   /** Lets others join; a later flight of the same token takes the place of an earlier one. */

@@ -10,33 +10,33 @@ import type { ValidationReply } from "../base/session.js";
 import { Batcher } from "../batching/batcher.js";
 import type { Entry, Facts } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import type { Hit, Question } from "../cache/verdict.js";
+import type { Hit, PendingValidation } from "../cache/verdict.js";
 import type { RevocationWatch } from "../freshness/revocation-watch.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
 import { traceMiss } from "../tracing/spans.js";
 import type { ValidateCall, Transport } from "../transport/transport.js";
-import type { Answered } from "./answered.js";
-import {
-  askFollowed,
-  isForAnother,
-  keyOf,
-  readCall,
-  type Asked,
-  type Followed,
-  type TenantScope,
-} from "./asked.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { settled, tooManyCalls, unusableAnswers } from "./flight-outcome.js";
-import { HeldQuestions } from "./held-questions.js";
+import { RetryAfterGate } from "./retry-after-gate.js";
 import { SingleFlight, type Arrival, type Flight, type Sending } from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
 import type { TouchReporter } from "./touch-reporter.js";
 import type { ValidateOptions } from "./validate-options.js";
 import { countOne, type ValidationCounters } from "./validation-counters.js";
+import {
+  askFollowed,
+  isForAnother,
+  keyOf,
+  readCall,
+  type ValidationInput,
+  type Followed,
+  type TenantScope,
+} from "./validation-input.js";
+import type { ValidationResult } from "./validation-result.js";
 
-/** The number of questions for one call, if no answer may be used. */
-const QUESTIONS_MAX = 3;
+/** The number of requests for one call, if no answer may be used. */
+const REQUESTS_MAX = 3;
 
 /** The failures after which a stale answer is allowed: none says that this service may not ask. */
 const STALE_AFTER: ReadonlySet<FailureReason> = new Set<FailureReason>([
@@ -65,7 +65,7 @@ interface ValidatorParts {
   readonly refusals: TenantRefusals;
   readonly counters: ValidationCounters;
   /** Called with each answer of the authority about a token. */
-  readonly onAnswer: (question: Question, reply: ValidationReply) => void;
+  readonly onAnswer: (request: PendingValidation, reply: ValidationReply) => void;
 }
 
 /** Answers tokens: from memory if that keeps the promise, otherwise by asking. */
@@ -73,17 +73,17 @@ export class Validator {
   readonly #parts: ValidatorParts;
   readonly #clock: Clock;
   readonly #flights = new SingleFlight();
-  readonly #held: HeldQuestions;
+  readonly #held: RetryAfterGate;
   readonly #batcher: Batcher;
 
   constructor(parts: ValidatorParts) {
     this.#parts = parts;
     this.#clock = parts.options.clock;
-    this.#held = new HeldQuestions(this.#clock);
+    this.#held = new RetryAfterGate(this.#clock);
     this.#batcher = new Batcher(parts.transport, parts.options);
   }
 
-  /** The number of questions on their way to the authority. */
+  /** The number of requests on their way to the authority. */
   get inFlight(): number {
     return this.#flights.count;
   }
@@ -93,7 +93,7 @@ export class Validator {
     token: unknown,
     options: ValidateOptions | undefined,
     scope: TenantScope,
-  ): Answered | undefined {
+  ): ValidationResult | undefined {
     const asked = readCall(token, options, { scope, cache: this.#parts.cache });
     if (asked.kind !== "asked") return { validation: asked };
     return this.#fromMemory(asked, instantOf(this.#clock));
@@ -104,7 +104,7 @@ export class Validator {
     token: unknown,
     options: ValidateOptions | undefined,
     scope: TenantScope,
-  ): Answered | Promise<Answered> {
+  ): ValidationResult | Promise<ValidationResult> {
     const asked = readCall(token, options, { scope, cache: this.#parts.cache });
     if (asked.kind !== "asked") return { validation: asked };
     if (asked.staleMaxMs > 0) this.#parts.watch.noteStaleAllowed();
@@ -112,24 +112,27 @@ export class Validator {
   }
 
   /** Answers for a followed session: live, and of the same token family, or not. */
-  async answerFollowed(followed: Followed, minRevision: Revision | undefined): Promise<Answered> {
+  async answerFollowed(
+    followed: Followed,
+    minRevision: Revision | undefined,
+  ): Promise<ValidationResult> {
     return await this.#answer(askFollowed(followed, minRevision));
   }
 
-  #answer(asked: Asked): Answered | Promise<Answered> {
+  #answer(asked: ValidationInput): ValidationResult | Promise<ValidationResult> {
     // A miss keeps a copy. If the objects of `readCall` outlived collections while a cache fills,
     // V8 would make all later ones in the old generation, those of hits too.
     return this.#fromMemory(asked, instantOf(this.#clock)) ?? this.#miss({ ...asked });
   }
 
-  #miss(asked: Asked): Promise<Answered> {
+  #miss(asked: ValidationInput): Promise<ValidationResult> {
     this.#parts.counters.misses += 1;
     const { tracer } = this.#parts.options;
     if (tracer !== undefined) return traceMiss(tracer, () => this.#fromAuthority(asked));
     return this.#fromAuthority(asked);
   }
 
-  #fromMemory(asked: Asked, now: Instant): Answered | undefined {
+  #fromMemory(asked: ValidationInput, now: Instant): ValidationResult | undefined {
     const { cache, counters } = this.#parts;
     const hit = cache.hit(asked, now);
     if (hit.kind === "denied") return this.#deny(asked, hit);
@@ -158,7 +161,10 @@ export class Validator {
   }
 
   /** Answers by a tombstone. Another tenant is not told that the session was, or why it ended. */
-  #deny(asked: Asked, { outcome, ended }: Extract<Hit, { kind: "denied" }>): Answered {
+  #deny(
+    asked: ValidationInput,
+    { outcome, ended }: Extract<Hit, { kind: "denied" }>,
+  ): ValidationResult {
     const { cache, counters, refusals } = this.#parts;
     const owner = cache.tenantOfEnded(asked.sessionId);
     counters.deniedFromMemory += 1;
@@ -170,7 +176,7 @@ export class Validator {
     return { validation: { kind: "invalid", outcome, ended } };
   }
 
-  async #fromAuthority(asked: Asked): Promise<Answered> {
+  async #fromAuthority(asked: ValidationInput): Promise<ValidationResult> {
     const key = keyOf(asked);
     for (let questions = 1; ; questions += 1) {
       const refusal = this.#held.find(key);
@@ -181,15 +187,19 @@ export class Validator {
       if (outcome.kind === "failed") return this.#unanswered(asked, outcome.error);
       const answer = this.#judge(asked, flight, outcome.arrival);
       if (answer !== "ask-again") return answer;
-      if (questions >= QUESTIONS_MAX) return this.#unanswered(asked, unusableAnswers(questions));
+      if (questions >= REQUESTS_MAX) return this.#unanswered(asked, unusableAnswers(questions));
     }
   }
 
-  /** Judges an answer for this caller, which asked the question or joined it. */
-  #judge(asked: Asked, flight: Flight, { question, reply }: Arrival): Answered | "ask-again" {
+  /** Judges an answer for this caller, which asked the request or joined it. */
+  #judge(
+    asked: ValidationInput,
+    flight: Flight,
+    { request, reply }: Arrival,
+  ): ValidationResult | "ask-again" {
     const { cache, counters, touches } = this.#parts;
     const now = instantOf(this.#clock);
-    const verdict = cache.judge(question, reply, now);
+    const verdict = cache.judge(request, reply, now);
     if (verdict.kind === "discard") {
       countOne(counters.discarded, verdict.cause);
       return "ask-again";
@@ -222,17 +232,17 @@ export class Validator {
         superseded: facts.superseded,
         bindingWarnings: met.bindingWarnings,
       },
-      grounds: { facts, sentAt: question.sentAt },
+      grounds: { facts, sentAt: request.sentAt },
     };
   }
 
   /** Joins the flight of this token, or starts one; undefined if too many are on their way. */
-  #board(asked: Asked, key: string): Flight | undefined {
+  #board(asked: ValidationInput, key: string): Flight | undefined {
     const { cache, options } = this.#parts;
-    const known = this.#flights.find(key, (question) => cache.isJoinable(question));
+    const known = this.#flights.find(key, (request) => cache.isJoinable(request));
     if (known !== undefined && asked.minRevision === undefined) return known;
     if (this.#flights.count >= options.inFlightMax) return undefined;
-    const sending: Sending = { key, question: undefined };
+    const sending: Sending = { key, request: undefined };
     // A call with conditions is a use only once they are known to be met.
     const touch = asked.touch && asked.conditions === undefined;
     const flight = { sending, touch, arrival: this.#fly(asked, sending, touch) };
@@ -240,7 +250,7 @@ export class Validator {
     return flight;
   }
 
-  async #fly(asked: Asked, sending: Sending, touch: boolean): Promise<Arrival> {
+  async #fly(asked: ValidationInput, sending: Sending, touch: boolean): Promise<Arrival> {
     const { cache, counters, options, watch } = this.#parts;
     const { tenantId = "", token, digest, followed, minRevision } = asked;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;
@@ -251,17 +261,17 @@ export class Validator {
         partition: partitionOf(asked.sessionId),
         deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2),
         onSend: () => {
-          sending.question = cache.ask(asked.sessionId, instantOf(this.#clock));
+          sending.request = cache.ask(asked.sessionId, instantOf(this.#clock));
         },
       });
-      const { question } = sending;
-      if (question === undefined) throw new Error("An answer came before its question was sent");
-      if (followed !== undefined) return { question, reply: withSession(answer, followed) };
+      const { request } = sending;
+      if (request === undefined) throw new Error("An answer came before its question was sent");
+      if (followed !== undefined) return { request, reply: withSession(answer, followed) };
       const reply = this.#ifCovered(ofTenant(answer, anyTenant ?? [tenantId]));
-      const refusal = cache.fill(question, { digest, reply }, instantOf(this.#clock));
+      const refusal = cache.fill(request, { digest, reply }, instantOf(this.#clock));
       if (refusal !== undefined) countOne(counters.fillsRefused, refusal);
-      this.#parts.onAnswer(question, reply);
-      return { question, reply };
+      this.#parts.onAnswer(request, reply);
+      return { request, reply };
     } catch (thrown) {
       this.#held.note(sending.key, toSessionAuthorityError(thrown));
       throw thrown;
@@ -277,7 +287,7 @@ export class Validator {
   }
 
   /** Answers for an authority that did not: `unavailable`, or stale if the call site allows it. */
-  #unanswered(asked: Asked, error: SessionAuthorityError): Answered {
+  #unanswered(asked: ValidationInput, error: SessionAuthorityError): ValidationResult {
     const { cache, counters } = this.#parts;
     const now = instantOf(this.#clock);
     const mayBeStale = STALE_AFTER.has(error.reason) && asked.staleMaxMs > 0;
@@ -296,7 +306,11 @@ export class Validator {
     };
   }
 
-  #fromStale(asked: Asked, entry: Entry, age: { ageMs: number; now: Instant }): Answered {
+  #fromStale(
+    asked: ValidationInput,
+    entry: Entry,
+    age: { ageMs: number; now: Instant },
+  ): ValidationResult {
     const { counters, touches, watch } = this.#parts;
     const { facts } = entry;
     if (isForAnother(asked, facts.session.tenantId)) return this.#refuse(facts, FOREIGN);
@@ -311,7 +325,7 @@ export class Validator {
   #refuse(
     { session: { sessionId, tenantId } }: Facts,
     { outcome, mismatches = [] }: Extract<ConditionVerdict, { kind: "refused" }>,
-  ): Answered {
+  ): ValidationResult {
     const refusals = this.#parts.refusals.of(tenantId);
     if (outcome === "binding-mismatch") refusals?.noteMismatch(sessionId, mismatches);
     else refusals?.noteRoutine(outcome);
@@ -335,6 +349,6 @@ function withSession(reply: ValidationReply, { session }: Followed): ValidationR
   return { ...reply, session };
 }
 
-function nameOf({ followed, sessionId }: Asked): ValidateCall["followed"] {
+function nameOf({ followed, sessionId }: ValidationInput): ValidateCall["followed"] {
   return followed && { sessionId, tokenFamily: followed.tokenFamily };
 }

@@ -150,12 +150,12 @@ export class FileSink {
       do {
         ends.clear();
         for (const feed of this.#options.feeds) ends.add(await this.#writeFeed(feed));
-        this.#tellMissed();
+        this.#logMissed();
       } while (ends.has("more"));
       if (!ends.has("away")) this.#note(undefined);
     } catch {
       // Nothing is lost: the next round begins where this one ended.
-      this.#tellMissed();
+      this.#logMissed();
     }
   }
 
@@ -199,7 +199,7 @@ export class FileSink {
   }
 
   /** Says how many entries nobody could write, not more often than every ten seconds. */
-  #tellMissed(): void {
+  #logMissed(): void {
     const { clock, log, words } = this.#options;
     const nowMs = clock.monotonicMs();
     if (this.#missed > this.#missedTold && nowMs - this.#missedToldAtMs >= MISSED_LINE_MS) {

@@ -7,7 +7,7 @@ import { createAdminService } from "../rpc/admin/admin-service.js";
 import { HEADER_LIST_BYTES_MAX } from "../rpc/admission/metadata-limit.js";
 import { readable } from "../rpc/admission/readable.js";
 import { refuseLargeMetadata } from "../rpc/calls/refuse-large-metadata.js";
-import { refuseStrangers } from "../rpc/calls/refuse-strangers.js";
+import { refuseUnauthenticated } from "../rpc/calls/refuse-unauthenticated.js";
 import { createMigrationHandlers } from "../rpc/migration/migration-handlers.js";
 import { addReflection } from "../rpc/probes/reflection.js";
 import type { RevocationEnvironment } from "../rpc/revocation/revocation-environment.js";
@@ -17,7 +17,7 @@ import {
 } from "../rpc/revocation/revocation-service.js";
 import type { SessionEnvironment } from "../rpc/session/session-environment.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
-import type { FrontParts } from "../transport/front.js";
+import type { ListenerGuards } from "../transport/listener-guards.js";
 import type { AuthorityOptions } from "./authority.js";
 import { grpcOptions } from "./grpc-options.js";
 import type { AuthorityParts } from "./parts.js";
@@ -26,12 +26,13 @@ import { readStatsNow } from "./stats.js";
 /** Makes the gRPC server, with every service that an authority has. It does not listen yet. */
 export function createGrpcServer(parts: AuthorityParts, options: AuthorityOptions): Server {
   const { connections = {}, tls } = options;
-  // TLS refuses strangers where it asks for certificates, and without callers nobody is one.
-  const canStrangersConnect =
+  // TLS refuses unauthenticated peers where it asks for certificates, and without callers nobody is
+  // one.
+  const acceptsUnauthenticatedPeers =
     parts.settings.current.callers !== undefined && tls?.clientCaPath === undefined;
   const server = new Server({
     ...grpcOptions(connections, parts.limits),
-    interceptors: canStrangersConnect ? [refuseStrangers(parts.calls)] : [],
+    interceptors: acceptsUnauthenticatedPeers ? [refuseUnauthenticated(parts.calls)] : [],
   });
   addContract(server, parts);
   parts.health.addToServer(server);
@@ -113,7 +114,7 @@ function revocationEnvironment(parts: AuthorityParts): RevocationEnvironment {
 const WATCH = RevocationServiceService.watchRevocations.path;
 
 /** Returns what decides about connections and calls before grpc-js sees them. */
-export function frontParts({ guards, limits, calls, clock }: AuthorityParts): FrontParts {
+export function listenerGuards({ guards, limits, calls, clock }: AuthorityParts): ListenerGuards {
   const { connections, held, metadata } = guards;
   return {
     connections,

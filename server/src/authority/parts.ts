@@ -8,9 +8,9 @@ import { type Log, silentLog } from "../base/log.js";
 import type { Limits } from "../configuration/limits.js";
 import { type LiveSettings, openSettings } from "../configuration/live-settings.js";
 import { limitsOf } from "../configuration/settings.js";
+import { AdmissionControl } from "../rpc/admission/admission-control.js";
 import { Authentication } from "../rpc/admission/authentication.js";
 import { DeniedCalls, REPORTED } from "../rpc/admission/denied-calls.js";
-import { Door } from "../rpc/admission/door.js";
 import { Guards } from "../rpc/admission/guards.js";
 import { StreamGrants } from "../rpc/admission/stream-grants.js";
 import type { CallEnvironment } from "../rpc/calls/call-environment.js";
@@ -167,7 +167,7 @@ function buildCalls(
   return {
     clock: systemClock,
     log,
-    door: new Door({ authentication, connections, overload }),
+    admission: new AdmissionControl({ authentication, connections, overload }),
     grants,
     denied: new DeniedCalls(trail),
     reported: new DeniedCalls({ ...trail, room: REPORTED }),

@@ -9,7 +9,7 @@ import type { MetricsServer } from "../telemetry/metrics-server.js";
 import type { OtlpExport } from "../telemetry/otlp-export.js";
 import { bind } from "../transport/bind.js";
 import { refuseExposure } from "../transport/exposure.js";
-import { standInFront } from "../transport/front.js";
+import { installListenerGuards } from "../transport/listener-guards.js";
 import type { Authority, AuthorityOptions } from "./authority.js";
 import {
   ANSWER_GRACE_MS,
@@ -20,7 +20,7 @@ import {
   START_GRACE_MS,
   STATUS_GRACE_MS,
 } from "./fixed-limits.js";
-import { frontParts, createGrpcServer } from "./grpc-server.js";
+import { listenerGuards, createGrpcServer } from "./grpc-server.js";
 import { type AuthorityParts, buildParts } from "./parts.js";
 import { exportTelemetry, serveMetrics } from "./serve-metrics.js";
 import { readStats } from "./stats.js";
@@ -30,7 +30,7 @@ import { readStats } from "./stats.js";
  *
  * Start: the store begins to connect, the hub begins to pull, and the server listens
  * whether or not anything answered: a replica without its Redis is alive, not ready, and
- * says UNAVAILABLE (S-47). Only a Redis that answers and is unfit for sessions ends the start.
+ * says UNAVAILABLE (S-47). Only a Redis that answers and is unsafely configured ends the start.
  *
  * Drain: first readiness, so that no new traffic is sent here; then watchers are asked to
  * reconnect, spread over a window, and ended by their own handlers with UNAVAILABLE,
@@ -130,7 +130,7 @@ export class RunningAuthority implements Authority {
     const { certificates } = this.#parts;
     const credentials = certificates?.credentials ?? ServerCredentials.createInsecure();
     ({ address: this.address, port: this.port } = await bind(this.#server, address, credentials));
-    standInFront(this.#server, frontParts(this.#parts));
+    installListenerGuards(this.#server, listenerGuards(this.#parts));
   }
 
   async #drain(): Promise<void> {

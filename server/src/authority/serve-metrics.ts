@@ -9,7 +9,7 @@ import { createMetricsSource } from "./read-metrics.js";
 
 /**
  * Serves the metrics of an authority where it was asked to. Rejects where that
- * would show them to strangers.
+ * would show them to unauthenticated peers.
  */
 export async function serveMetrics(
   parts: AuthorityParts,

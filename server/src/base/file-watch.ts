@@ -34,11 +34,11 @@ export function watchFiles(
   function look(): void {
     const now = stateOf(paths);
     const isSettled = now === seen;
-    const isNews = isSettled && now !== told;
+    const hasChanged = isSettled && now !== told;
     seen = now;
     if (isSettled) told = now;
     timer = systemClock.setTimer(isSettled ? intervalMs : SETTLE_MS, look);
-    if (isNews) onChange();
+    if (hasChanged) onChange();
   }
 
   return {

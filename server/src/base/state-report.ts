@@ -11,7 +11,7 @@ const REFILL_MS = 15_000;
 const REPEAT_MS = 60_000;
 
 /** A state as it is to be told. */
-export interface ToldState {
+export interface ReportedState {
   /** The trouble; undefined: all is well. */
   readonly trouble: string | undefined;
   /** The time since all was well, in ms; where all is well now, the time until it was again. */
@@ -32,14 +32,14 @@ export interface ToldState {
  */
 export class StateReport {
   readonly #clock: Clock;
-  readonly #tell: (state: ToldState) => void;
+  readonly #logState: (state: ReportedState) => void;
   /** Wakes the report when there is a line for what it held back. */
   readonly #alarm: Alarm;
   /** The state noted last; null: none was yet. */
   #state: string | undefined | null = null;
   /** The state told last; null: none was yet. */
-  #told: string | undefined | null = null;
-  #toldAtMs = 0;
+  #logged: string | undefined | null = null;
+  #loggedAtMs = 0;
   #changedAtMs = 0;
   #troubledAtMs: number;
   #changesUntold = 0;
@@ -47,13 +47,13 @@ export class StateReport {
   #refilledAtMs: number;
   #isStopped = false;
 
-  constructor(clock: Clock, tell: (state: ToldState) => void) {
+  constructor(clock: Clock, tell: (state: ReportedState) => void) {
     this.#clock = clock;
-    this.#tell = tell;
+    this.#logState = tell;
     this.#troubledAtMs = clock.monotonicMs();
     this.#refilledAtMs = this.#troubledAtMs;
     this.#alarm = new Alarm(clock, () => {
-      this.#tellNews();
+      this.#logChange();
     });
   }
 
@@ -65,7 +65,7 @@ export class StateReport {
       if (this.#state === undefined) this.#troubledAtMs = sinceMs;
       this.#state = trouble;
     }
-    this.#tellNews();
+    this.#logChange();
   }
 
   /** Tells nothing from now on. */
@@ -74,10 +74,10 @@ export class StateReport {
     this.#alarm.cancel();
   }
 
-  #tellNews(): void {
+  #logChange(): void {
     const nowMs = this.#clock.monotonicMs();
     const trouble = this.#state ?? undefined;
-    const isDue = trouble !== undefined && nowMs - this.#toldAtMs >= REPEAT_MS;
+    const isDue = trouble !== undefined && nowMs - this.#loggedAtMs >= REPEAT_MS;
     if (this.#isStopped || (this.#changesUntold === 0 && !isDue)) {
       return;
     }
@@ -88,14 +88,14 @@ export class StateReport {
     const state = {
       trouble,
       troubledMs: (trouble === undefined ? this.#changedAtMs : nowMs) - this.#troubledAtMs,
-      isFirst: this.#told === null,
-      isRepeat: trouble === this.#told,
+      isFirst: this.#logged === null,
+      isRepeat: trouble === this.#logged,
       changesUntold: Math.max(0, this.#changesUntold - 1),
     };
-    this.#told = trouble;
-    this.#toldAtMs = nowMs;
+    this.#logged = trouble;
+    this.#loggedAtMs = nowMs;
     this.#changesUntold = 0;
-    this.#tell(state);
+    this.#logState(state);
   }
 
   #takeLine(nowMs: number): boolean {

@@ -18,7 +18,7 @@ interface LiveFileOptions<Settings> {
 }
 
 /** The time between two looks at the file. An operator who cannot wait sends SIGHUP. */
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 
 /**
  * The settings of one configuration file, as the file is now.
@@ -57,7 +57,7 @@ export class LiveFile<Settings> {
     const paths = {
       [Symbol.iterator]: () => [this.#options.path, ...this.#others.keys()].values(),
     };
-    this.#watch ??= watchFiles(paths, LOOK_MS, () => {
+    this.#watch ??= watchFiles(paths, POLL_MS, () => {
       this.reload();
     });
     // It may have changed since it was read.

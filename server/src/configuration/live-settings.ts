@@ -1,12 +1,12 @@
 import type { Log } from "../base/log.js";
-import { doubtsOf } from "./doubts.js";
 import { LiveFile } from "./live-file.js";
 import type { PolicyOverrides } from "./policies.js";
 import { parseConfigurationFile } from "./read-file.js";
 import { buildSettings, defaultSettings, type Settings } from "./settings.js";
+import { warningsOf } from "./warnings.js";
 
 /** Doubts that the log is told of, of one reading of the file: `config check` says all. */
-const DOUBTS_SAID_MAX = 10;
+const WARNINGS_LOGGED_MAX = 10;
 
 /** The settings as they are now, of a file or of none. */
 export interface LiveSettings {
@@ -38,7 +38,7 @@ export function openSettings(source: SettingsSource): LiveSettings {
       build: (text, before) => {
         const file = parseConfigurationFile(text);
         const settings = buildSettings(file, before);
-        sayDoubts(doubtsOf(file), source);
+        logWarnings(warningsOf(file), source);
         return settings;
       },
       log,
@@ -53,8 +53,8 @@ export function openSettings(source: SettingsSource): LiveSettings {
   };
 }
 
-function sayDoubts(doubts: readonly string[], { log, path }: SettingsSource): void {
-  for (const doubt of doubts.slice(0, DOUBTS_SAID_MAX)) {
+function logWarnings(doubts: readonly string[], { log, path }: SettingsSource): void {
+  for (const doubt of doubts.slice(0, WARNINGS_LOGGED_MAX)) {
     log.warn({ path, doubt }, "the configuration may not say what is meant");
   }
 }

@@ -15,7 +15,7 @@ import { type Identity, identityOf } from "./identity.js";
 import type { EdgeRule, EdgeSettings } from "./settings.js";
 
 /** A request to a service, as a proxy describes it in any of its protocols. */
-export interface Question extends Pick<GateRequest<unknown>, "header" | "ipAddress"> {
+export interface ProxyRequest extends Pick<GateRequest<unknown>, "header" | "ipAddress"> {
   /** The name that the proxy gave. Nothing of the request, its path least of all, chooses it. */
   readonly rule: string;
   /** Empty if the proxy did not say. */
@@ -70,22 +70,22 @@ export class Decider {
     this.#parts = parts;
   }
 
-  /** Answers a question. Whatever goes wrong is a refusal with 503. */
-  async decide(question: Question): Promise<Decision> {
+  /** Answers a request. Whatever goes wrong is a refusal with 503. */
+  async decide(request: ProxyRequest): Promise<Decision> {
     const settings = this.#parts.settings.current;
-    const rule = settings.rules.get(question.rule);
+    const rule = settings.rules.get(request.rule);
     let visit: Visit | undefined;
     let verdict: Omit<Decision, "cookies">;
     try {
       if (rule === undefined) throw unavailable("the proxy names no rule of the file");
-      if (question.method === "") throw unavailable("the proxy sends no X-Forwarded-Method");
+      if (request.method === "") throw unavailable("the proxy sends no X-Forwarded-Method");
       // The gate follows nothing beyond `writeHeaders`. Spreads stand last: V8 is slow to add to one.
-      visit = await settings.gate.open({ native: rule, onEnd: ignore, ...question });
+      visit = await settings.gate.open({ native: rule, onEnd: ignore, ...request });
       if (visit.refusal !== undefined) throw visit.refusal;
-      verdict = await this.#judge(visit.coatcheck, question, { signer: settings.signer, ...rule });
+      verdict = await this.#judge(visit.coatcheck, request, { signer: settings.signer, ...rule });
     } catch (error) {
       const refusal = error instanceof SessionRefusal ? error : unavailable(error);
-      if (refusal.status === 503) this.#warn(refusal.cause, question.rule);
+      if (refusal.status === 503) this.#warn(refusal.cause, request.rule);
       verdict = { refusal };
     }
     const cookies: string[] = [];
@@ -95,7 +95,7 @@ export class Decider {
       append: (_, value) => cookies.push(value),
     });
     this.#parts.decisions.add(1, {
-      rule: rule === undefined ? "" : question.rule,
+      rule: rule === undefined ? "" : request.rule,
       code: verdict.refusal?.code ?? "ok",
     });
     return { cookies, ...verdict };
@@ -103,7 +103,7 @@ export class Decider {
 
   async #judge(
     coatcheck: RequestSession,
-    { action, rule }: Question,
+    { action, rule }: ProxyRequest,
     { isOptional, demands, attributes, audience, signer }: EdgeRule & Pick<Gated, "signer">,
   ): Promise<Omit<Decision, "cookies">> {
     if (action === "logout") {
@@ -124,7 +124,7 @@ export class Decider {
 
   /**
    * Requires a session, and says until when a cache could have gone on accepting it (S-63). The
-   * clock is read before the question, so that a pause anywhere makes that sooner and never later.
+   * clock is read before the request, so that a pause anywhere makes that sooner and never later.
    */
   async #prove(
     coatcheck: RequestSession,

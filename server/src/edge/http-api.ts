@@ -3,7 +3,7 @@ import type { IncomingMessage, OutgoingHttpHeaders, RequestListener } from "node
 
 import { z } from "zod";
 
-import type { Decider, Decision, Question } from "./decider.js";
+import type { Decider, Decision, ProxyRequest } from "./decider.js";
 import { identityHeaders } from "./identity.js";
 import { renderOpenApi } from "./openapi-page.js";
 
@@ -115,7 +115,7 @@ function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
 }
 
 /** Describes the request that a proxy was sent, from the one that it sends. */
-function forwarded({ headers }: IncomingMessage): Pick<Question, "header" | "ipAddress"> {
+function forwarded({ headers }: IncomingMessage): Pick<ProxyRequest, "header" | "ipAddress"> {
   return {
     // The last address is the one that the proxy saw. Those before it are its client's words.
     ipAddress: headers["x-forwarded-for"]?.toString().split(",").at(-1)?.trim(),

@@ -15,7 +15,7 @@ export interface Listener {
   close(): Promise<void>;
 }
 
-/** The time that requests have to finish, in ms: several deadlines of a question to the authority. */
+/** The time that requests have to finish, in ms: several deadlines of a request to the authority. */
 const DRAIN_MS = 5_000;
 /** The connections held at once. A proxy needs one for each request under way. */
 const CONNECTIONS_MAX = 10_000;

@@ -14,11 +14,11 @@ export interface ForeignId {
   readonly foreignId: string;
 }
 
-/** The content of a ticket that buys nothing. */
+/** The content of an import mapping that buys nothing. */
 export const VOID = "";
 
-/** The place of the ticket that leads from an old id alone to its session. */
-export function exchangeTicket({ tenantId, foreignId }: ForeignId): {
+/** The place of the mapping that leads from an old id alone to its session. */
+export function exchangeMapping({ tenantId, foreignId }: ForeignId): {
   partition: number;
   ticket: string;
 } {
@@ -28,8 +28,8 @@ export function exchangeTicket({ tenantId, foreignId }: ForeignId): {
   };
 }
 
-/** The ticket that is written with the session, in its partition, so that it is created once. */
-export function creationTicket({ tenantId, foreignId }: ForeignId, subject: string): string {
+/** The mapping that is written with the session, in its partition, so that it is created once. */
+export function creationMappingKey({ tenantId, foreignId }: ForeignId, subject: string): string {
   return keyDigest("creation", tenantId, foreignId, subject);
 }
 

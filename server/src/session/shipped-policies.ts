@@ -6,7 +6,7 @@ const DAY_MS = 24 * HOUR_MS;
 
 /**
  * The policies that every authority has, by name. The configuration may change each of them, key
- * by key. `test/contract/facts/shipped-policies.ts` holds them to the timeouts that NIST SP 800-63B
+ * by key. `test/contract/cases/shipped-policies.ts` holds them to the timeouts that NIST SP 800-63B
  * gives to each assurance level.
  */
 export const SHIPPED_POLICIES: ReadonlyMap<string, SessionPolicy> = new Map([

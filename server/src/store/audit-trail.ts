@@ -15,7 +15,7 @@ export const DENIED_BATCH_MAX = 64;
 export const AUDIT_READ_MAX = 1_000;
 
 /** The most entries that one read looks at, for which Redis takes about a millisecond. */
-export const AUDIT_LOOK_MAX = 500;
+export const AUDIT_SCAN_MAX = 500;
 
 /** One of the streams of a partition. They are apart so that refusals and expiries push out no changes. */
 export type AuditStream = (typeof AUDIT_STREAMS)[number];
@@ -24,7 +24,7 @@ export type AuditStream = (typeof AUDIT_STREAMS)[number];
 export const AUDIT_STREAMS = ["audit", "denied", "expired"] as const;
 
 /** A place in a stream: an instant, and the order of the entries in it, below `ORDERS_PER_MS`. */
-export interface AuditPlace {
+export interface AuditOffset {
   readonly atMs: number;
   readonly order: number;
 }
@@ -33,18 +33,18 @@ export interface AuditPlace {
 const ORDERS_PER_MS = 1_024;
 
 /** Returns a place as one number, which is greater for what came later. */
-export function numberOfPlace({ atMs, order }: AuditPlace): number {
+export function encodeOffset({ atMs, order }: AuditOffset): number {
   return atMs * ORDERS_PER_MS + order;
 }
 
 /** Returns the place of a number. */
-export function placeOfNumber(number: number): AuditPlace {
+export function decodeOffset(number: number): AuditOffset {
   return { atMs: Math.floor(number / ORDERS_PER_MS), order: number % ORDERS_PER_MS };
 }
 
 /** An entry: one change that a call made, one call that was refused, or one expiry. */
 export interface AuditEntry extends AuditOrigin {
-  readonly place: AuditPlace;
+  readonly place: AuditOffset;
   readonly eventId: string;
   /** Empty where it concerns no single tenant. */
   readonly tenantId: string;
@@ -83,7 +83,7 @@ export interface AuditQuery {
   readonly partition: number;
   readonly stream: AuditStream;
   /** Undefined: from the newest. The place itself is left out. */
-  readonly before: AuditPlace | undefined;
+  readonly before: AuditOffset | undefined;
   /** 1 to `AUDIT_READ_MAX`. */
   readonly limit: number;
   /** The most entries to look at, whether they match or not. @default AUDIT_LOOK_MAX */
@@ -99,7 +99,7 @@ export interface AuditPage {
   /** Newest first. */
   readonly entries: readonly AuditEntry[];
   /** The place down to which was looked; undefined: there is nothing below. */
-  readonly through: AuditPlace | undefined;
+  readonly through: AuditOffset | undefined;
   /** The number of entries looked at. */
   readonly looked: number;
 }
@@ -121,7 +121,7 @@ export interface ExportStep {
 /** The end of a batch, to be handed back once all of it is written out. */
 interface ExportMark {
   /** The place of its newest entry; undefined where it has none. */
-  readonly place: AuditPlace | undefined;
+  readonly place: AuditOffset | undefined;
   /** The entries that were missed since the data began. */
   readonly missed: number;
 }

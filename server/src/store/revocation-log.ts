@@ -49,8 +49,8 @@ export interface RevocationLog {
    */
   pullHistory(partition: number, from: Revision | undefined, limit: number): Promise<PullResult>;
   /**
-   * Calls `listener` when a partition probably has news, from this replica or
+   * Calls `listener` when a partition probably has new events, from this replica or
    * another. A call may be lost without harm. Returns the function that unsubscribes.
    */
-  onNudge(listener: (partition: number) => void): () => void;
+  onNotification(listener: (partition: number) => void): () => void;
 }

@@ -1,7 +1,7 @@
 import type { ValidationOutcome } from "../session/outcome.js";
 import type { CreateCommand, CreateResult } from "./commands/create-session.js";
 import type { FindQuery, FindStep } from "./commands/find-sessions.js";
-import type { TicketCommand } from "./commands/keep-ticket.js";
+import type { ImportMappingCommand } from "./commands/keep-ticket.js";
 import type { ListPage, ListQuery } from "./commands/list-sessions.js";
 import type { Precondition } from "./commands/precondition.js";
 import type { ReplaceCommand, ReplaceResult } from "./commands/replace-session.js";
@@ -65,10 +65,11 @@ export interface SessionStore {
   /** True if the partition has an unexpired `RequestRecord` with this key. Writes nothing. */
   hasRequest(partition: number, key: string): Promise<boolean>;
   /**
-   * Returns what a ticket holds after the command: a session id, the empty text where it is void,
-   * undefined where there is no ticket. It holds what it was given first, for as long as it is kept.
+   * Returns what an import mapping holds after the command: a session id, the empty text where it
+   * is void, undefined where there is no mapping. It holds what it was given first, for as long as
+   * it is kept.
    */
-  keepTicket(command: TicketCommand): Promise<string | undefined>;
+  keepTicket(command: ImportMappingCommand): Promise<string | undefined>;
   /** Reads one page of a subject's live sessions, oldest first. */
   list(query: ListQuery): Promise<ListPage>;
   /**

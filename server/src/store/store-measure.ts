@@ -66,7 +66,7 @@ export interface StoreCondition {
   readonly breaks: number;
   /** Events that the store had lost and this replica remembered, since the start. */
   readonly eventsLost: number;
-  /** Those of them that had to be said again: nobody else had yet, and they would end something. */
+  /** Those of them that had to be replayed: nobody else had yet, and they would end something. */
   readonly eventsReasserted: number;
   /** The doctor's checks for which no session is to be trusted to the store, as seen last. */
   readonly unfitChecks: readonly string[];

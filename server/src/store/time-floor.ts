@@ -7,7 +7,7 @@
  * of the machine's clock, the stored time and the floor.
  *
  * Two rules keep floors from driving time ahead of the world. A time is dated at its
- * receipt and never at the sending of its question: dated earlier, the floor would be
+ * receipt and never at the sending of its request: dated earlier, the floor would be
  * ahead by the way there, the next answer would tell that, and each call would add its
  * own. And a thousandth is taken off what was counted: no crystal is off by as much, so
  * a replica whose clock runs fast does not pull the others along.

@@ -13,10 +13,10 @@ const NO_PASSWORD_ASKED = ["does not require a password", "no password is set"];
 export function takeConsole(log: Log): void {
   const printError = console.error.bind(console);
   console.warn = (text: unknown) => {
-    tell(log, String(text));
+    write(log, String(text));
   };
   console.error = (text: unknown, ...rest: readonly unknown[]) => {
-    if (String(text).startsWith("[ioredis]")) tell(log, String(text));
+    if (String(text).startsWith("[ioredis]")) write(log, String(text));
     else printError(text, ...rest);
   };
   // Node's own listener prints them.
@@ -26,7 +26,7 @@ export function takeConsole(log: Log): void {
   });
 }
 
-function tell(log: Log, text: string): void {
+function write(log: Log, text: string): void {
   if (NO_PASSWORD_ASKED.some((part) => text.includes(part))) {
     log.warn(
       {},

@@ -44,7 +44,7 @@ type CaListener = experimental.CaCertificateUpdateListener;
 type IdentityListener = experimental.IdentityCertificateUpdateListener;
 
 /** The time between two looks at the files. */
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 
 /** The size of the largest file that is read: four times a bundle of every public authority. */
 const PEM_BYTES_MAX = 1024 * 1024;
@@ -91,7 +91,7 @@ export class CertificateFiles implements experimental.CertificateProvider {
   start(): void {
     const { certPath, keyPath, clientCaPath } = this.#files;
     const paths = [certPath, keyPath, ...(clientCaPath === undefined ? [] : [clientCaPath])];
-    this.#watch ??= watchFiles(paths, LOOK_MS, () => {
+    this.#watch ??= watchFiles(paths, POLL_MS, () => {
       this.reload();
     });
     // They may have changed since they were read.

@@ -5,7 +5,7 @@ import {
   type CheckedFacts,
   evaluateBinding,
   evaluateRequirements,
-  type RequirementsAsked,
+  type RequestedRequirements,
 } from "#server/session/rules/checks.js";
 
 import { around, type Row, rule } from "./rule.js";
@@ -128,16 +128,16 @@ export const BINDING = rule({
 });
 
 interface Demand {
-  readonly asked: RequirementsAsked;
+  readonly asked: RequestedRequirements;
   readonly facts: CheckedFacts;
   readonly nowMs: number;
 }
 
 const FACTS: CheckedFacts = { aal: 2, amr: ["pwd", "otp"], authenticatedAtMs: 1_000 };
 const NO_FACTS: CheckedFacts = { aal: 0, amr: [], authenticatedAtMs: undefined };
-const NO_DEMAND: RequirementsAsked = { minAal: 0, maxAuthAgeMs: undefined, requiredAmr: [] };
+const NO_DEMAND: RequestedRequirements = { minAal: 0, maxAuthAgeMs: undefined, requiredAmr: [] };
 
-function ask(asked: Partial<RequirementsAsked>, facts = FACTS, nowMs = 5_000): Demand {
+function ask(asked: Partial<RequestedRequirements>, facts = FACTS, nowMs = 5_000): Demand {
   return { asked: { ...NO_DEMAND, ...asked }, facts, nowMs };
 }
 

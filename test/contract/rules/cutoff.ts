@@ -21,8 +21,8 @@ const FIELD = `
   end`;
 
 function cutoffOf({ createdBeforeMs, ...place }: GivenCutoff, field = ""): Cutoff {
-  const canSpare = field.startsWith("cut:s:");
-  return { revision: revisionOf(place), createdBeforeMs, canSpare, end: END };
+  const canExempt = field.startsWith("cut:s:");
+  return { revision: revisionOf(place), createdBeforeMs, canExempt, end: END };
 }
 
 function revisionOf(place: { readonly generation: number; readonly sequence: number }): Revision {

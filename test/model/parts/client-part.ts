@@ -3,9 +3,9 @@ import type { Instant } from "#client/base/instant.js";
 import { compareRevisions, type Revision } from "#client/base/revision.js";
 import type { ValidationReply } from "#client/base/session.js";
 import type { Facts } from "#client/cache/entry-table.js";
-import type { SyncQuestion } from "#client/cache/log-follower.js";
+import type { PendingSync } from "#client/cache/log-follower.js";
 import { type CacheLimits, ValidationCache } from "#client/cache/validation-cache.js";
-import type { Question } from "#client/cache/verdict.js";
+import type { PendingValidation } from "#client/cache/verdict.js";
 
 import { concerns, ends } from "../../schedules/checks.js";
 import type { AuthorityInput } from "./authority-part.js";
@@ -68,8 +68,8 @@ interface ClientOptions {
 export class ClientPart {
   readonly #options: ClientOptions;
   readonly #cache: ValidationCache;
-  readonly #questions = new Map<number, { question: Question; session: ModelSession }>();
-  readonly #syncs = new Map<number, SyncQuestion>();
+  readonly #questions = new Map<number, { question: PendingValidation; session: ModelSession }>();
+  readonly #syncs = new Map<number, PendingSync>();
   /** The events that were heard in their place, by which their sessions must not come back. */
   readonly #applied: RevocationEvent[] = [];
   #steps = 0;

@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 
 import { silentLog } from "../../base/log.js";
-import { doubtsOf } from "../../configuration/doubts.js";
 import { LiveFile } from "../../configuration/live-file.js";
 import { ConfigurationFileError, parseConfigurationFile } from "../../configuration/read-file.js";
 import type { ConfigurationFile } from "../../configuration/schema.js";
 import { buildSettings, limitsOf } from "../../configuration/settings.js";
+import { warningsOf } from "../../configuration/warnings.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
 
@@ -20,7 +20,7 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
     .option("--strict", "a doubt fails too")
     .action((path: string, options: { readonly strict?: boolean }) => {
       const { policies, tenants, callers = [], ...file } = readOrRefuse(path);
-      const doubts = doubtsOf({ policies, tenants, callers, ...file });
+      const doubts = warningsOf({ policies, tenants, callers, ...file });
       printer().one({
         file: path,
         policies: Object.keys(policies).length,

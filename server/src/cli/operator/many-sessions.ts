@@ -181,9 +181,9 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
     const page = await call(connection, search, request);
     for (const session of page.sessions) found.set(session.sessionId, session);
     pageToken = page.nextPageToken;
-    tellProgress(`${found.size} found, ${page.partitionsLeft} of 16 parts to search`);
+    printProgress(`${found.size} found, ${page.partitionsLeft} of 16 parts to search`);
   } while (pageToken !== "" && found.size < options.limit);
-  tellProgress("");
+  printProgress("");
   if (options.ids === true) {
     for (const sessionId of found.keys()) print.line({ session_id: sessionId }, sessionId);
   } else {
@@ -265,9 +265,9 @@ async function revokeListed(
     total.already_revoked += reply.alreadyRevoked;
     total.not_found += reply.notFound;
     reach = viewReach(reply);
-    tellProgress(`${first + batch.length} of ${sessionIds.length}`);
+    printProgress(`${first + batch.length} of ${sessionIds.length}`);
   }
-  tellProgress("");
+  printProgress("");
   print.one({ ...total, ...reach });
 }
 
@@ -293,7 +293,7 @@ async function askBack(sessions: string, count: bigint): Promise<void> {
 }
 
 /** Writes over its last line, where somebody watches. */
-function tellProgress(text: string): void {
+function printProgress(text: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\u001b[K${text}`);
 }
 

@@ -23,7 +23,7 @@ const ANSWER_MS = 60_000;
 const ENDED: Unknown = { why: "its process has ended" };
 
 /**
- * An instance of the SDK, in a process of its own. The process starts with the first question, and
+ * An instance of the SDK, in a process of its own. The process starts with the first request, and
  * anew with the next one after it has ended or did not answer.
  */
 export class InstanceProcess {
@@ -51,7 +51,7 @@ export class InstanceProcess {
     return await this.#ask("release", { untilMs: machineNowMs() + lookMs }, lookMs + ANSWER_MS);
   }
 
-  /** Ends the process, also one that stands still. A question on its way gets no answer. */
+  /** Ends the process, also one that stands still. A request on its way gets no answer. */
   close(): void {
     this.#isClosed = true;
     this.#end();

@@ -6,7 +6,7 @@ export type ServiceOptions = Pick<
   "target" | "credentials" | "serviceKey" | "clientName"
 > & { readonly tenantId: string };
 
-/** The questions to an instance, each with its answer. */
+/** The requests to an instance, each with its answer. */
 export interface InstanceCalls {
   /** Validates a token until memory answers by itself, then goes on looking into memory. */
   readonly hold: {
@@ -37,7 +37,7 @@ export interface Sighting {
   readonly memory: "knows" | "accepts" | "silent";
 }
 
-/** A question on its way to an instance. */
+/** A request on its way to an instance. */
 export type CallMessage = {
   readonly [Name in keyof InstanceCalls]: {
     readonly id: number;
@@ -52,7 +52,7 @@ export interface OpenMessage {
   readonly options: ServiceOptions;
 }
 
-/** The answer to the question with the same id, or the reason for which there is none. */
+/** The answer to the request with the same id, or the reason for which there is none. */
 export interface AnswerMessage {
   readonly id: number;
   readonly answer?: unknown;

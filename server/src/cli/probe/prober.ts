@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { machineNowMs } from "../../base/machine-clock.js";
+import { GrantedBound } from "./granted-bound.js";
 import { inTurn } from "./in-turn.js";
 import { InstanceProcess, type Unknown } from "./instance-process.js";
 import { Issuer, type IssuerOptions } from "./issuer.js";
 import type { Held } from "./messages.js";
 import { judgeRound, measure, type Measurement, type Revocation, type Round } from "./round.js";
-import { ToldBound } from "./told-bound.js";
 
 /*
  * Measures the promise in the deployment that it is made for. Each round creates a session, has
@@ -59,7 +59,7 @@ class Prober {
   readonly #options: ProberOptions;
   readonly #issuer: Issuer;
   readonly #instances: readonly InstanceProcess[];
-  readonly #told = new ToldBound();
+  readonly #told = new GrantedBound();
   #boundMs: number | undefined;
 
   constructor(options: ProberOptions) {
@@ -104,7 +104,7 @@ class Prober {
   #learnBound(held: readonly (Held | Unknown)[]): number {
     const toldMs = Math.max(0, ...held.map((one) => ("why" in one ? 0 : one.boundMs)));
     if (toldMs > 0) {
-      this.#boundMs = this.#options.maxStalenessMs ?? this.#told.tell(toldMs, machineNowMs());
+      this.#boundMs = this.#options.maxStalenessMs ?? this.#told.record(toldMs, machineNowMs());
     }
     return BOUNDS_LOOKED_AT * Math.max(toldMs, this.#boundMs ?? 0);
   }

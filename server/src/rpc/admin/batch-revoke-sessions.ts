@@ -12,8 +12,8 @@ import { afterFirstEffect } from "../../store/after-first-effect.js";
 import type { RevokeResult } from "../../store/commands/revoke-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { inEveryPartition } from "../calls/every-partition.js";
+import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { BATCH_REVOKE_RULES } from "../rules/termination-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
@@ -51,7 +51,7 @@ export async function batchRevokeSessions(
         presentedDigest: undefined,
         precondition: preconditionOf(context.caller, request),
         cause,
-        tellsCaches: true,
+        notifiesCaches: true,
         request: requestRecord({
           method: "BatchRevokeSessions",
           scope: [sessionId],

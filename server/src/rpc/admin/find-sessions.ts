@@ -5,9 +5,9 @@ import {
   SessionState,
 } from "@coatcheck/proto";
 
-import { encodeAsked, hasAsked } from "../../codec/asked-facts.js";
 import { ceilMillis } from "../../codec/convert.js";
 import { openFacts } from "../../codec/encrypted-facts.js";
+import { encodeFilter, matchesFilter } from "../../codec/search-filter.js";
 import { sessionOf } from "../../codec/session-codec.js";
 import type { Keyring } from "../../session/cipher.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
@@ -19,7 +19,7 @@ import { enforceRules, invalidField } from "../rules/field-rules.js";
 
 /*
  * FindSessions walks over every session there is, one partition after the other, because an index
- * for a question that is asked a few times a year would cost each login.
+ * for a request that is asked a few times a year would cost each login.
  *
  * Each step looks at a few sessions and is a fraction of a millisecond of Redis; they follow each
  * other and are never side by side, so that others are answered in between. After a bounded number
@@ -38,7 +38,7 @@ const STATES: Readonly<Partial<Record<SessionState, SessionRecord["state"]>>> = 
 };
 
 /** A place in the walk. */
-interface Place {
+interface SearchCursor {
   readonly partition: number;
   /** Undefined: the beginning of the partition. */
   readonly after: string | undefined;
@@ -56,33 +56,33 @@ export async function findSessions(
     tenantId: tenantId === "" ? undefined : tenantId,
     state: STATES[request.state],
     createdBeforeMs: createdBefore && ceilMillis(createdBefore),
-    factsWith: encodeAsked(request),
+    factsWith: encodeFilter(request),
   };
   const wanted = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const sessions: Session[] = [];
   const unreadable = new Set<string>();
-  let place = parsePageToken(request.pageToken);
-  for (let step = 0; step < STEPS_MAX && place.partition < PARTITION_COUNT; step += 1) {
+  let cursor = parsePageToken(request.pageToken);
+  for (let step = 0; step < STEPS_MAX && cursor.partition < PARTITION_COUNT; step += 1) {
     context.check();
-    const { partition } = place;
-    const found = await store.find({ ...place, filter, most: wanted - sessions.length });
+    const { partition } = cursor;
+    const found = await store.find({ ...cursor, filter, most: wanted - sessions.length });
     const read = found.records.map((record) => {
       // Sessions are found in order to be revoked, and that needs no key.
       const facts = openFacts(keyring, record);
       if (facts === undefined) unreadable.add(record.sessionId);
       return sessionOf({ ...record, facts: facts ?? record.facts });
     });
-    sessions.push(...read.filter((session) => hasAsked(session, request)));
-    place =
+    sessions.push(...read.filter((session) => matchesFilter(session, request)));
+    cursor =
       found.next === undefined
         ? { partition: partition + 1, after: undefined }
         : { partition, after: found.next };
     if (sessions.length >= wanted) break;
   }
-  const partitionsLeft = PARTITION_COUNT - place.partition;
+  const partitionsLeft = PARTITION_COUNT - cursor.partition;
   return {
     sessions,
-    nextPageToken: partitionsLeft === 0 ? "" : formatPageToken(place),
+    nextPageToken: partitionsLeft === 0 ? "" : formatPageToken(cursor),
     partitionsLeft,
     unreadableSessionIds: sessions
       .map(({ sessionId }) => sessionId)
@@ -96,12 +96,12 @@ const PAGE_TOKEN = /^(\d{1,2})\.((?:\d{1,16}-(\d{1,20}))?)$/;
 const CURSORS = 2n ** 64n;
 
 /** Writes a place in the walk as a page token. */
-export function formatPageToken({ partition, after = "" }: Place): string {
+export function formatPageToken({ partition, after = "" }: SearchCursor): string {
   return Buffer.from(`${partition}.${after}`).toString("base64url");
 }
 
 /** Reads a place in the walk and nothing else: a forged one only chooses where to go on. */
-export function parsePageToken(text: string): Place {
+export function parsePageToken(text: string): SearchCursor {
   if (text === "") {
     return { partition: 0, after: undefined };
   }

@@ -9,10 +9,10 @@ import {
 } from "../../codec/convert.js";
 import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.js";
 import {
-  AUDIT_LOOK_MAX,
+  AUDIT_SCAN_MAX,
   AUDIT_STREAMS,
   type AuditEntry,
-  type AuditPlace,
+  type AuditOffset,
   type AuditQuery,
   type AuditTrail,
 } from "../../store/audit-trail.js";
@@ -36,7 +36,7 @@ import { enforceRules, invalidField } from "../rules/field-rules.js";
 const PAGE_SIZE_DEFAULT = 50;
 
 /** The entries looked at for one page: some milliseconds of Redis, in pieces of one at most. */
-const LOOK_MAX = 4_000;
+const SCAN_MAX = 4_000;
 
 /** The entries of one read where all match. */
 const STRETCH_MAX = 100;
@@ -51,7 +51,7 @@ const SOURCES = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
   .map((at, source) => ({ ...at, source }));
 
 /** A place in the whole list. */
-interface Cursor extends AuditPlace {
+interface Cursor extends AuditOffset {
   /** The position of its stream in `SOURCES`. */
   readonly source: number;
 }
@@ -78,7 +78,7 @@ export async function listAuditEvents(
   const start = parsePageToken(request.pageToken);
   let readings = readingsOf(request);
   const look = isFiltered(request)
-    ? Math.min(AUDIT_LOOK_MAX, Math.floor(LOOK_MAX / readings.length))
+    ? Math.min(AUDIT_SCAN_MAX, Math.floor(SCAN_MAX / readings.length))
     : Math.min(STRETCH_MAX, pageSize + 1);
   const query = {
     filter: request,
@@ -92,7 +92,7 @@ export async function listAuditEvents(
   for (;;) {
     const [next, ...others] = readings.toSorted(leastReadFirst);
     const told = listed.filter((one) => next === undefined || isAbove(one, next.end));
-    if (next === undefined || told.length > pageSize || lookedAt + look > LOOK_MAX) {
+    if (next === undefined || told.length > pageSize || lookedAt + look > SCAN_MAX) {
       return toPage(told.sort(newestFirst), pageSize, next?.end);
     }
     context.check();
@@ -169,7 +169,7 @@ function toWireAuditEvent(entry: AuditEntry): AuditEvent {
 }
 
 /** The place to read a stream on from: at the cursor's instant, earlier streams are done. */
-function startOf(cursor: Cursor | undefined, source: number): AuditPlace | undefined {
+function startOf(cursor: Cursor | undefined, source: number): AuditOffset | undefined {
   if (cursor === undefined || source === cursor.source) {
     return cursor;
   }

@@ -42,14 +42,14 @@ export async function reencryptSessions(
   if (request.keyId !== keyId) {
     throw invalidField("key_id", `the write_key of this replica, ${JSON.stringify(keyId)}`);
   }
-  const place = parsePageToken(request.pageToken);
-  const found = await environment.store.find({ ...place, filter: ALL, most: PAGE_SESSIONS });
+  const cursor = parsePageToken(request.pageToken);
+  const found = await environment.store.find({ ...cursor, filter: ALL, most: PAGE_SESSIONS });
   const counts = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
   for (const { sessionId } of found.records) {
     context.check();
     counts[await reencrypt(environment, sessionId)] += 1;
   }
-  const partition = place.partition + (found.next === undefined ? 1 : 0);
+  const partition = cursor.partition + (found.next === undefined ? 1 : 0);
   const partitionsLeft = PARTITION_COUNT - partition;
   return {
     ...counts,

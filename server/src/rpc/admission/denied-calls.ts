@@ -11,20 +11,20 @@ import type { RpcError } from "../wire/status.js";
 import type { Authentication, IncomingCall } from "./authentication.js";
 
 /** The refused calls that may wait to be recorded. More are counted and dropped. */
-interface Room {
+interface Capacity {
   readonly all: number;
-  /** The share of one caller, or of all strangers: one that floods hides no other refusals. */
+  /** The share of one caller, or of all unauthenticated peers: one that floods hides no other refusals. */
   readonly ofCaller: number;
 }
 
 /** The room for calls that are refused here, one entry each. */
-const CALLS: Room = { all: 256, ofCaller: 64 };
+const CALLS: Capacity = { all: 256, ofCaller: 64 };
 
 /**
  * The room for what caches refused. One report has up to 65 entries, and the instances of a service
  * report when they like: sixteen of them at once find room.
  */
-export const REPORTED: Room = { all: 4_160, ofCaller: 1_040 };
+export const REPORTED: Capacity = { all: 4_160, ofCaller: 1_040 };
 
 /** The time between two batches, in ms. With their size it bounds what a flood can write. */
 const FLUSH_MS = 100;
@@ -32,7 +32,7 @@ const FLUSH_MS = 100;
 const DENIALS: ReadonlySet<string> = new Set(["CALLER_NOT_ALLOWED", "CALLER_UNKNOWN"]);
 
 /** The tenant and the session that a call named. */
-interface Asked {
+interface CallTarget {
   readonly tenantId: string;
   readonly sessionId: string;
 }
@@ -50,7 +50,7 @@ interface DeniedCallsEnvironment {
   readonly log: Log;
   readonly authentication: Pick<Authentication, "identify">;
   /** @default the room for calls that are refused here */
-  readonly room?: Room;
+  readonly room?: Capacity;
 }
 
 /**
@@ -80,24 +80,28 @@ export class DeniedCalls {
   note(call: IncomingCall, request: unknown, error: RpcError): void {
     if (DENIALS.has(error.reason)) {
       const origin = { method: call.getPath().slice(1), caller: this.#nameOf(call) };
-      this.#record(origin, askedIn(request), error);
+      this.#record(origin, targetIn(request), error);
     }
   }
 
   /** Records a failed item of a call that was answered, where it was refused for such a reason. */
   noteItem(origin: AuditOrigin, item: unknown, error: RpcError): void {
-    if (DENIALS.has(error.reason)) this.#record(origin, askedIn(item), error);
+    if (DENIALS.has(error.reason)) this.#record(origin, targetIn(item), error);
   }
 
   /**
    * Records that a token was presented from elsewhere than its session is bound to, which is
    * how a stolen one looks (S-31). The call is answered, so its status is OK.
    */
-  noteMismatch(origin: AuditOrigin, asked: Asked, reason = "BINDING_MISMATCH"): void {
+  noteMismatch(origin: AuditOrigin, asked: CallTarget, reason = "BINDING_MISMATCH"): void {
     this.#record(origin, asked, { reason, code: GrpcCode.OK });
   }
 
-  #record(origin: AuditOrigin, { tenantId, sessionId }: Asked, { reason, code }: Refusal): void {
+  #record(
+    origin: AuditOrigin,
+    { tenantId, sessionId }: CallTarget,
+    { reason, code }: Refusal,
+  ): void {
     const waitingOf = this.#waitingOf.get(origin.caller) ?? 0;
     const { room = CALLS } = this.#environment;
     if (this.#waiting.length >= room.all || waitingOf >= room.ofCaller) {
@@ -182,7 +186,7 @@ const TEXT_CHARS_MAX = 128;
 // Control characters and halves of a pair that the cut has left.
 const UNPRINTABLE = /[\p{Cc}\p{Cs}]/gu;
 
-function askedIn(request: unknown): Asked {
+function targetIn(request: unknown): CallTarget {
   return { tenantId: tenantIn(request), sessionId: sessionIn(request) };
 }
 

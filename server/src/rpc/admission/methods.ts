@@ -135,7 +135,7 @@ export const RPC_METHODS: MethodTable = {
   // One script in each of 16 partitions.
   revokeTenantSessions: { roles: ["admin"], tenants: "field", shed: "revoke", weight: 16 },
   recoverSession: { roles: ["issuer"], tenants: "record", shed: "create", weight: 1 },
-  // Tickets are read and written by scripts of their own.
+  // Import mappings are read and written by scripts of their own.
   importSessions: {
     roles: ["issuer"],
     tenants: "field",

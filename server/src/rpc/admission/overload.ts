@@ -117,7 +117,7 @@ export class Overload {
    * to `leave`, with the same weight.
    */
   enter(path: string, caller: string, weight: number): void {
-    this.requireRoom(path, caller);
+    this.requireCapacity(path, caller);
     this.#inFlight += 1;
     this.#weight += weight;
     if (this.#limits.callsPerCallerMax > 0) {
@@ -127,7 +127,7 @@ export class Overload {
   }
 
   /** Throws OVERLOADED or RATE_LIMITED where a call would not be let in now. */
-  requireRoom(path: string, caller: string): void {
+  requireCapacity(path: string, caller: string): void {
     this.update();
     // A method that nobody put into the table is not worth more than a list.
     const sheddingClass = SHEDDING_CLASS_OF[path] ?? "list";
@@ -148,7 +148,7 @@ export class Overload {
   leave(caller: string, weight: number): void {
     this.#inFlight -= 1;
     this.#weight -= weight;
-    if (this.#inFlight === 0) this.#tellIdle();
+    if (this.#inFlight === 0) this.#notifyIdle();
     const left = (this.#callers.get(caller) ?? 0) - this.#weightForCaller(weight);
     if (left > 0) this.#callers.set(caller, left);
     else this.#callers.delete(caller);
@@ -172,7 +172,7 @@ export class Overload {
     }
   }
 
-  #tellIdle(): void {
+  #notifyIdle(): void {
     const waiting = this.#onIdle;
     this.#onIdle = [];
     for (const resolve of waiting) resolve();

@@ -7,7 +7,7 @@ import { invalidField } from "../rules/field-rules.js";
  *
  * grpc-js answers such a request by itself, with INTERNAL and no details, which looks like a
  * fault of ours and says nothing. So reading never fails here: bytes that cannot be read
- * become an `Unreadable`, and the door refuses it like any other bad input.
+ * become an `Unreadable`, and admission control refuses it like any other bad input.
  *
  * This is also the only place that sees how large a request was, which counts for its weight.
  */

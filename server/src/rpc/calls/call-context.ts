@@ -3,8 +3,8 @@ import type { ServerUnaryCall } from "@grpc/grpc-js";
 import type { Clock } from "../../base/clock.js";
 import type { Caller } from "../../callers/caller.js";
 import type { AuditOrigin } from "../../store/commands/audit-origin.js";
+import type { AdmissionControl } from "../admission/admission-control.js";
 import { callerKey } from "../admission/caller-key.js";
-import type { Door } from "../admission/door.js";
 import { NotStartedError } from "../wire/status.js";
 
 /** One unary call, as the work on it sees it. */
@@ -31,7 +31,7 @@ export class UnaryContext<Request, Response> implements CallContext {
   readonly callerKey: string;
   readonly #call: ServerUnaryCall<Request, Response>;
   readonly #clock: Clock;
-  #inside: { readonly door: Door; readonly weight: number } | undefined;
+  #inside: { readonly admission: AdmissionControl; readonly weight: number } | undefined;
 
   constructor(call: ServerUnaryCall<Request, Response>, clock: Clock, caller: Caller) {
     this.#call = call;
@@ -45,13 +45,13 @@ export class UnaryContext<Request, Response> implements CallContext {
   }
 
   /** Takes a place among the calls in flight, or throws where there is none. */
-  enter(door: Door): void {
-    const weight = door.enter(this.#call.getPath(), this.#call.request, this.callerKey);
-    this.#inside = { door, weight };
+  enter(admission: AdmissionControl): void {
+    const weight = admission.enter(this.#call.getPath(), this.#call.request, this.callerKey);
+    this.#inside = { admission, weight };
   }
 
   leave(): void {
-    this.#inside?.door.leave(this.callerKey, this.#inside.weight);
+    this.#inside?.admission.leave(this.callerKey, this.#inside.weight);
     this.#inside = undefined;
   }
 

@@ -1,7 +1,7 @@
 import type { Clock } from "../../base/clock.js";
 import type { Log } from "../../base/log.js";
+import type { AdmissionControl } from "../admission/admission-control.js";
 import type { DeniedCalls } from "../admission/denied-calls.js";
-import type { Door } from "../admission/door.js";
 import type { StreamGrants } from "../admission/stream-grants.js";
 import type { CallMeter } from "./call-meter.js";
 import type { CallTracer } from "./call-tracer.js";
@@ -12,7 +12,7 @@ export interface CallEnvironment {
   readonly clock: Clock;
   readonly log: Log;
   /** Decides which calls reach their handlers. */
-  readonly door: Door;
+  readonly admission: AdmissionControl;
   /** Ends streams whose callers may no longer have them. */
   readonly grants: StreamGrants;
   /** Records the calls that were refused because of who called. */

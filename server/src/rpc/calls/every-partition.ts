@@ -5,7 +5,7 @@ import type { RevocationScope, RevokeScopeCommand } from "../../store/commands/r
 import type { SessionStore } from "../../store/session-store.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import { RpcError } from "../wire/status.js";
-import { refuseReusedId, type RepeatableCall, requestRecord } from "./repeatable-call.js";
+import { refuseReusedId, type IdempotentCall, requestRecord } from "./idempotent-call.js";
 
 const PARTITIONS: readonly number[] = Array.from({ length: PARTITION_COUNT }, (_, index) => index);
 
@@ -48,7 +48,7 @@ function isRefusal(failure: unknown): boolean {
 interface WideCutoff extends Pick<RevokeScopeCommand, "cause" | "audit"> {
   /** The scope in each partition. */
   readonly scopeIn: (partition: number) => Exclude<RevocationScope, { readonly kind: "subject" }>;
-  readonly call: RepeatableCall;
+  readonly call: IdempotentCall;
 }
 
 /** A cutoff that every partition has. */

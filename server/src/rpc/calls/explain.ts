@@ -9,12 +9,12 @@ import { RpcError, toRpcError } from "../wire/status.js";
  * expected is told as INTERNAL with an id under which the log has its cause.
  */
 export function explain(error: unknown, method: string, log: Log): RpcError {
-  const told = toRpcError(error);
-  if (told.reason !== "INTERNAL") {
-    log.debug({ method, reason: told.reason }, "call failed");
-    return told;
+  const rpcError = toRpcError(error);
+  if (rpcError.reason !== "INTERNAL") {
+    log.debug({ method, reason: rpcError.reason }, "call failed");
+    return rpcError;
   }
   const requestId = randomUUID();
   log.error({ method, requestId, at: traceOf(error) }, "call failed for an unknown reason");
-  return new RpcError("INTERNAL", told.message, { metadata: { log_id: requestId } });
+  return new RpcError("INTERNAL", rpcError.message, { metadata: { log_id: requestId } });
 }

@@ -28,21 +28,21 @@ export function refuseLargeMetadata(
       limit.check(rawHeaders);
       return false;
     } catch (error) {
-      const told = toRpcError(error);
+      const rpcError = toRpcError(error);
       // A method that there is not is a name that the caller made up.
       if (methodAt(path) !== undefined) {
-        const { code, reason } = told;
+        const { code, reason } = rpcError;
         meter.finished({ method: path.slice(1), durationMs: 0, code, reason });
       }
-      answer(stream, told);
+      answer(stream, rpcError);
       return true;
     }
   };
 }
 
 /** Answers with a status and nothing else, and takes no more of the request. */
-function answer(stream: ServerHttp2Stream, told: RpcError): void {
-  const { code, details, metadata } = toServiceError(told);
+function answer(stream: ServerHttp2Stream, rpcError: RpcError): void {
+  const { code, details, metadata } = toServiceError(rpcError);
   stream.on("error", () => undefined);
   stream.respond(
     {

@@ -50,11 +50,11 @@ export function stream<Request, Response>(
         resetIfStuck(call, environment.clock);
       },
       (error: unknown) => {
-        const told = explain(error, call.getPath(), environment.log);
-        finished(told);
-        environment.denied.note(call, call.request, told);
+        const rpcError = explain(error, call.getPath(), environment.log);
+        finished(rpcError);
+        environment.denied.note(call, call.request, rpcError);
         if (!call.cancelled) {
-          call.emit("error", toServiceError(told));
+          call.emit("error", toServiceError(rpcError));
           resetIfStuck(call, environment.clock);
         }
       },
@@ -62,7 +62,7 @@ export function stream<Request, Response>(
 
     async function start(): Promise<void> {
       try {
-        const caller = environment.door.admit(call, call.request);
+        const caller = environment.admission.admit(call, call.request);
         const context = { sink, caller, streamKey: streamKey(caller, call.getPeer()) };
         await holdWhileGranted(environment, { call, context }, async () => {
           await work(call.request, context);
@@ -81,12 +81,12 @@ interface OpenStream {
 
 /** Serves until the caller may not have the stream any more, or would get another one. */
 async function holdWhileGranted(
-  { door, grants }: CallEnvironment,
+  { admission, grants }: CallEnvironment,
   { call, context }: OpenStream,
   serve: () => Promise<void>,
 ): Promise<void> {
   await grants.hold(() => {
-    const now = door.readmit(call, call.request);
+    const now = admission.readmit(call, call.request);
     if (!seesTheSame(call.request, context.caller, now)) {
       throw new RpcError("DRAINING", "What the caller may see has changed: reconnect");
     }

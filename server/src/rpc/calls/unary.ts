@@ -16,7 +16,7 @@ import { explain } from "./explain.js";
  *
  * A call that nobody waits for is not started: the deadline and the cancellation are looked at
  * before the work begins, and by `context.check()` between the steps of work that has
- * several (R7, S-41). The steps before it are listed in admission/door.ts.
+ * several (R7, S-41). The steps before it are listed in admission/admission-control.ts.
  */
 
 /** The work of one method. It may reject with anything: `status.ts` decides what is told. */
@@ -36,26 +36,26 @@ export function unary<Request, Response>(
         callback(null, response);
       },
       (error: unknown) => {
-        const told = explain(error, call.getPath(), environment.log);
-        finished(told);
-        environment.tracer?.end(call, told);
-        environment.denied.note(call, call.request, told);
-        callback(toServiceError(told));
+        const rpcError = explain(error, call.getPath(), environment.log);
+        finished(rpcError);
+        environment.tracer?.end(call, rpcError);
+        environment.denied.note(call, call.request, rpcError);
+        callback(toServiceError(rpcError));
       },
     );
   };
 }
 
 async function start<Request, Response>(
-  { clock, door, tracer }: CallEnvironment,
+  { clock, admission, tracer }: CallEnvironment,
   work: UnaryWork<Request, Response>,
   call: ServerUnaryCall<Request, Response>,
 ): Promise<Response> {
-  const caller = door.admit(call, call.request);
-  // Only now: a stranger starts no trace (S-60).
+  const caller = admission.admit(call, call.request);
+  // Only now: an unauthenticated peer starts no trace (S-60).
   const span = tracer?.start(call);
   const context = new UnaryContext(call, clock, caller);
-  context.enter(door);
+  context.enter(admission);
   const transfer = transferOf(transportOf(call));
   transfer?.workOnRequest();
   try {

@@ -4,7 +4,7 @@ import {
   RotateSessionRequest,
 } from "@coatcheck/proto";
 
-import { exchangeTicket, foreignDigest, foreignSecret, VOID } from "../../session/foreign-id.js";
+import { exchangeMapping, foreignDigest, foreignSecret, VOID } from "../../session/foreign-id.js";
 import { partitionOf } from "../../session/partition.js";
 import type { CallContext } from "../calls/call-context.js";
 import { enforceRules } from "../rules/field-rules.js";
@@ -14,7 +14,7 @@ import { rotateInPlace } from "../session/rotate-in-place.js";
 import type { SessionEnvironment } from "../session/session-environment.js";
 
 /**
- * Hands out the first token of an imported session. The ticket only finds the session, and a
+ * Hands out the first token of an imported session. The mapping only finds the session, and a
  * rotation decides. It is a PERIODIC one, because a browser sends many requests with its old cookie
  * before it has the first answer, and each of them needs the same token.
  */
@@ -24,10 +24,10 @@ export async function exchangeSession(
   context: CallContext,
 ): Promise<ExchangeSessionResponse> {
   enforceRules(EXCHANGE_RULES, request);
-  const place = exchangeTicket(request);
-  const sessionId = (await environment.store.keepTicket(place)) ?? VOID;
+  const mapping = exchangeMapping(request);
+  const sessionId = (await environment.store.keepTicket(mapping)) ?? VOID;
   if (sessionId === VOID) {
-    await environment.rates.countMiss({ caller: context.callerKey, sessionId: place.ticket });
+    await environment.rates.countMiss({ caller: context.callerKey, sessionId: mapping.ticket });
     return { sessionId, rotation: refuse("not-found", undefined) };
   }
   const { tenantId, requestId } = request;

@@ -14,8 +14,8 @@ import {
 
 import { floorMillis } from "../../codec/convert.js";
 import {
-  creationTicket,
-  exchangeTicket,
+  creationMappingKey,
+  exchangeMapping,
   foreignDigest,
   type ForeignId,
   VOID,
@@ -46,16 +46,16 @@ import { CREATION_ALLOWANCE_MS, termsOf } from "../session/terms.js";
  * ImportSessions, and the reason that each session is imported once.
  *
  * A session lives in the partition of its subject, and whoever has only the old cookie does not
- * know the subject. A script touches one partition, so there are two tickets. The creation ticket
+ * know the subject. A script touches one partition, so there are two mappings. The creation mapping
  * is written in one step with the session and outlives it: no repeat creates another. The exchange
- * ticket lies where the old id alone leads, and is written afterwards, by the first attempt that
+ * mapping lies where the old id alone leads, and is written afterwards, by the first attempt that
  * gets so far. Until then nobody can use the session, and every revocation reaches it.
  */
 
 const DAY_MS = 86_400_000;
 
-/** The time for which tickets outlive the old session, which its user may keep alive between two imports. */
-const TICKET_MARGIN_MS = 30 * DAY_MS;
+/** The time for which mappings outlive the old session, which its user may keep alive between two imports. */
+const MAPPING_MARGIN_MS = 30 * DAY_MS;
 
 /** The life that an old session is taken to have left at most: browsers keep no cookie for longer. */
 const FOREIGN_LIFE_MAX_MS = 400 * DAY_MS;
@@ -73,8 +73,8 @@ interface Import extends ImportCall {
   readonly id: ForeignId;
   readonly session: CreateSessionRequest;
   readonly idleExpiresAt: Timestamp | undefined;
-  /** The place of the creation ticket. */
-  readonly place: { readonly partition: number; readonly ticket: string };
+  /** The place of the creation mapping. */
+  readonly mapping: { readonly partition: number; readonly ticket: string };
   readonly keepMs: number;
 }
 
@@ -88,23 +88,23 @@ export async function importSession(call: ImportCall, item: ForeignSession): Pro
   if (leftMs <= 0) return answer(ImportOutcome.EXPIRED);
 
   const id = { tenantId, foreignId };
-  const ticket = creationTicket(id, given.subject);
+  const ticket = creationMappingKey(id, given.subject);
   const session = { ...given, tenantId, policy: policyNameOf(given.policy), requestId: ticket };
   enforceRules(call.rules, session);
-  const place = { partition: partitionFor(session), ticket };
-  const keepMs = Math.min(leftMs, FOREIGN_LIFE_MAX_MS) + TICKET_MARGIN_MS;
-  const one = { ...call, id, session, idleExpiresAt, place, keepMs };
+  const mapping = { partition: partitionFor(session), ticket };
+  const keepMs = Math.min(leftMs, FOREIGN_LIFE_MAX_MS) + MAPPING_MARGIN_MS;
+  const one = { ...call, id, session, idleExpiresAt, mapping, keepMs };
   if (request.dryRun) return await preview(one);
 
-  const known = await environment.store.keepTicket({ ...place, keepMs });
+  const known = await environment.store.keepTicket({ ...mapping, keepMs });
   const result = known === undefined ? await create(one) : await lookUp(one, known);
   return await afterFirstEffect(publish(one, result));
 }
 
 async function preview(one: Import): Promise<ImportResult> {
   const { store } = one.environment;
-  const known = await store.keepTicket(one.place);
-  const published = await store.keepTicket(exchangeTicket(one.id));
+  const known = await store.keepTicket(one.mapping);
+  const published = await store.keepTicket(exchangeMapping(one.id));
   if (published !== undefined) {
     return published === known ? await lookUp(one, known) : answer(ImportOutcome.ENDED);
   }
@@ -125,7 +125,7 @@ function admitTerms({ environment, session }: Import): SessionPolicy {
 }
 
 async function create(one: Import): Promise<ImportResult> {
-  const { environment, context, session, place, keepMs } = one;
+  const { environment, context, session, mapping, keepMs } = one;
   const { tenantId, subject } = session;
   refuseWhileStopped(environment);
   const policy = admitTerms(one);
@@ -134,13 +134,13 @@ async function create(one: Import): Promise<ImportResult> {
   const result = await storeNewSession(
     environment,
     {
-      facts: factsOf(mintSessionId(place.partition), session),
+      facts: factsOf(mintSessionId(mapping.partition), session),
       policy,
       nonce: randomBytes(32),
       tokenDigest: foreignDigest(one.id),
       recoveryToken: undefined,
       request: undefined,
-      imported: { ticket: place.ticket, keepMs, unusedMs },
+      imported: { ticket: mapping.ticket, keepMs, unusedMs },
       audit: { ...context.origin, origin: session.origin },
     },
     context,
@@ -148,7 +148,7 @@ async function create(one: Import): Promise<ImportResult> {
   if (result.kind === "claimed") return await lookUp(one, result.sessionId);
   if (result.kind === "limit-reached" || result.kind === "device-full") {
     // For good: else it would take the room that "log out everywhere" makes.
-    const held = await environment.store.keepTicket({ ...place, keepMs, sessionId: VOID });
+    const held = await environment.store.keepTicket({ ...mapping, keepMs, sessionId: VOID });
     return held === VOID ? answer(ImportOutcome.OVER_LIMIT) : await lookUp(one, held);
   }
   const created = refuseUnlessCreated(result);
@@ -173,12 +173,12 @@ async function lookUp({ environment }: Import, sessionId = VOID): Promise<Import
 }
 
 /**
- * Writes the exchange ticket. Where it holds something else, the user has logged out meanwhile, or
+ * Writes the exchange mapping. Where it holds something else, the user has logged out meanwhile, or
  * the old id has passed to another subject, who must not get the session of the first: both end.
  */
 async function publish(one: Import, result: ImportResult): Promise<ImportResult> {
   const { sessionId } = result;
-  const command = { ...exchangeTicket(one.id), keepMs: one.keepMs, sessionId };
+  const command = { ...exchangeMapping(one.id), keepMs: one.keepMs, sessionId };
   const published = await one.environment.store.keepTicket(command);
   if (published === sessionId) return result;
   await end(one, published);

@@ -6,7 +6,7 @@ import {
   RevokeSessionRequest,
 } from "@coatcheck/proto";
 
-import { exchangeTicket, VOID } from "../../session/foreign-id.js";
+import { exchangeMapping, VOID } from "../../session/foreign-id.js";
 import type { CallContext } from "../calls/call-context.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { REVOKE_IMPORTED_RULES } from "../rules/migration-rules.js";
@@ -19,7 +19,7 @@ import type { SessionEnvironment } from "../session/session-environment.js";
  */
 const LOGOUT_KEPT_MAX_MS = 3_600_000;
 
-/** Ends the session of an old id. Where there is none yet, its ticket is made void. */
+/** Ends the session of an old id. Where there is none yet, its mapping is made void. */
 export async function revokeImportedSession(
   environment: SessionEnvironment,
   request: RevokeImportedSessionRequest,
@@ -27,11 +27,11 @@ export async function revokeImportedSession(
 ): Promise<RevokeImportedSessionResponse> {
   enforceRules(REVOKE_IMPORTED_RULES, request);
   const { store, rates } = environment;
-  const place = exchangeTicket(request);
-  let sessionId = await store.keepTicket(place);
+  const mapping = exchangeMapping(request);
+  let sessionId = await store.keepTicket(mapping);
   if (sessionId === undefined) {
     await rates.admitUnknownSession(context.callerKey, 1);
-    sessionId = await store.keepTicket({ ...place, sessionId: VOID, keepMs: LOGOUT_KEPT_MAX_MS });
+    sessionId = await store.keepTicket({ ...mapping, sessionId: VOID, keepMs: LOGOUT_KEPT_MAX_MS });
   }
   if (sessionId === undefined || sessionId === VOID) {
     return { sessionId: "", revocation: undefined };

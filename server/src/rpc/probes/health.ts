@@ -10,12 +10,12 @@ import { service as definition } from "grpc-health-check";
 
 import type { Clock, Timer } from "../../base/clock.js";
 import type { Log } from "../../base/log.js";
-import { StateReport, type ToldState } from "../../base/state-report.js";
+import { StateReport, type ReportedState } from "../../base/state-report.js";
 import { STREAM_RETRY_MS } from "../admission/held-streams.js";
 import { RpcError, toRpcError, toServiceError } from "../wire/status.js";
 
 /*
- * Answers health checks: two questions, asked by two parties.
+ * Answers health checks: two requests, asked by two parties.
  *
  * Readiness (`""` and the services' names): may traffic come here? Only if every partition
  * of the store answered a pull lately and serves calls; a pull is refused on a read-only
@@ -27,7 +27,7 @@ import { RpcError, toRpcError, toServiceError } from "../wire/status.js";
  *
  * Health needs no identity, so anybody may ask, as often and for whatever they like.
  * The implementation that grpc-health-check brings keeps every name that was ever
- * watched, of any length, so that strangers could fill the memory. Here nothing is
+ * watched, of any length, so that unauthenticated peers could fill the memory. Here nothing is
  * kept of a name that is none of ours, and streams are counted.
  */
 
@@ -74,7 +74,7 @@ export class Health {
   constructor(environment: HealthEnvironment) {
     this.#environment = environment;
     this.#report = new StateReport(environment.clock, (state) => {
-      this.#tell(state);
+      this.#logState(state);
     });
     this.#update();
   }
@@ -175,7 +175,7 @@ export class Health {
     }
   }
 
-  #tell({ trouble, troubledMs, isRepeat, changesUntold }: ToldState): void {
+  #logState({ trouble, troubledMs, isRepeat, changesUntold }: ReportedState): void {
     const { log, readyWithinMs } = this.#environment;
     const untold = changesUntold === 0 ? {} : { changesUntold };
     const forMs = Math.round(troubledMs);

@@ -26,7 +26,7 @@ import { answerMalformed, askStore, readValidate } from "./validate-session.js";
 
 /** An error as it is told, and its encoded `google.rpc.Status`. */
 interface Failure {
-  readonly told: RpcError;
+  readonly rpcError: RpcError;
   readonly status: Uint8Array;
 }
 
@@ -45,7 +45,7 @@ interface BatchContext {
   readonly origin: AuditOrigin;
   readonly explain: (error: unknown) => RpcError;
   /** Told of an item that failed before the store was asked, once for each tenant. */
-  readonly onRefused: (item: ValidateSessionRequest, told: RpcError) => void;
+  readonly onRefused: (item: ValidateSessionRequest, rpcError: RpcError) => void;
 }
 
 /** Answers up to 256 tokens with an encoded `BatchValidateSessionsResponse`. */
@@ -95,8 +95,8 @@ class Batch {
         group.push({ index, command });
         groups.set(partition, group);
       } catch (error) {
-        const told = this.#fail(index, error);
-        if (!refused.has(item.tenantId)) this.#context.onRefused(item, told);
+        const rpcError = this.#fail(index, error);
+        if (!refused.has(item.tenantId)) this.#context.onRefused(item, rpcError);
         refused.add(item.tenantId);
       }
     });
@@ -115,12 +115,12 @@ class Batch {
   #fail(index: number, error: unknown): RpcError {
     let failure = this.#failures.get(error);
     if (failure === undefined) {
-      const told = this.#context.explain(error);
-      failure = { told, status: Status.encode(toRpcStatus(told)).finish() };
+      const rpcError = this.#context.explain(error);
+      failure = { rpcError, status: Status.encode(toRpcStatus(rpcError)).finish() };
       this.#failures.set(error, failure);
     }
     this.results[index] = failure;
-    return failure.told;
+    return failure.rpcError;
   }
 }
 

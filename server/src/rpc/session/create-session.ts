@@ -15,7 +15,7 @@ import {
   tokenDigest,
 } from "../../session/token.js";
 import type { CallContext } from "../calls/call-context.js";
-import { requestRecord, requestSuperseded } from "../calls/repeatable-call.js";
+import { requestRecord, requestSuperseded } from "../calls/idempotent-call.js";
 import { refuseDeniedNames } from "../rules/attribute-names.js";
 import {
   countCreation,

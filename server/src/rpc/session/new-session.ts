@@ -9,7 +9,7 @@ import { hashParts, PARTITION_COUNT, subjectPartition } from "../../session/part
 import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import type { CallContext } from "../calls/call-context.js";
-import { refuseReusedId, requestSuperseded } from "../calls/repeatable-call.js";
+import { refuseReusedId, requestSuperseded } from "../calls/idempotent-call.js";
 import { RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 

@@ -13,8 +13,8 @@ import {
 } from "../../session/token.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { CallContext } from "../calls/call-context.js";
+import { requestRecord } from "../calls/idempotent-call.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { RECOVER_RULES } from "../rules/session-rules.js";
 import { RpcError } from "../wire/status.js";

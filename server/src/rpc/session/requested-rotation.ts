@@ -11,7 +11,7 @@ import {
   type ParsedToken,
 } from "../../session/token.js";
 import type { RequestRecord } from "../../store/commands/request.js";
-import { requestRecord } from "../calls/repeatable-call.js";
+import { requestRecord } from "../calls/idempotent-call.js";
 import { policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
 /*

@@ -9,8 +9,8 @@ import { toWireRevision } from "../../codec/convert.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
 import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-session.js";
 import type { CallContext } from "../calls/call-context.js";
+import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { REVOKE_RULES } from "../rules/termination-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
@@ -49,7 +49,7 @@ export async function revokeSession(
   };
   let result = refuseReusedId(await environment.store.revoke(command));
   if (result.kind === "no-record") {
-    result = refuseReusedId(await tellCaches(environment, command, context.callerKey));
+    result = refuseReusedId(await notifyCaches(environment, command, context.callerKey));
   }
   if (result.kind === "revoked") {
     environment.counters.countEvents(1);
@@ -73,14 +73,14 @@ export async function revokeSession(
  * Repeats a revocation that found no record, and has caches ask anew about the session (R1). Rejects
  * with RATE_LIMITED where the caller has had too many of these: an OK would promise what is not so.
  */
-async function tellCaches(
+async function notifyCaches(
   { store, rates, counters }: SessionEnvironment,
   command: RevokeCommand,
   callerKey: string,
 ): Promise<RevokeResult> {
   const events = command.precondition?.tenantIds?.length ?? 1;
   await rates.admitUnknownSession(callerKey, events);
-  const result = await store.revoke({ ...command, tellsCaches: true });
+  const result = await store.revoke({ ...command, notifiesCaches: true });
   if (result.kind === "told") counters.countEvents(events);
   return result;
 }

@@ -10,7 +10,7 @@ import type { DeviceProgress } from "../../store/commands/revoke-device.js";
 import type { RevokeScopeResult } from "../../store/commands/revoke-scope.js";
 import type { CallContext } from "../calls/call-context.js";
 import { tooManyCutoffs } from "../calls/every-partition.js";
-import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
+import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { REVOKE_SUBJECT_RULES } from "../rules/termination-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";

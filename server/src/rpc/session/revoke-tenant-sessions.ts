@@ -4,8 +4,8 @@ import {
   type RevokeTenantSessionsResponse,
 } from "@coatcheck/proto";
 
-import { encodeAsked } from "../../codec/asked-facts.js";
 import { ceilMillis, toWireRevision } from "../../codec/convert.js";
+import { encodeFilter } from "../../codec/search-filter.js";
 import type { CallContext } from "../calls/call-context.js";
 import { cutEverywhere } from "../calls/every-partition.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
@@ -68,7 +68,7 @@ async function estimate(
   return await estimateSessions(environment, {
     tenantId,
     createdBeforeMs: createdBefore && ceilMillis(createdBefore),
-    factsWith: encodeAsked({ clientId, deviceId: "", ipAddress: "", origin: "" }),
+    factsWith: encodeFilter({ clientId, deviceId: "", ipAddress: "", origin: "" }),
   });
 }
 

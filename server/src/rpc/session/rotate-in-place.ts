@@ -9,8 +9,8 @@ import { tokenDigest } from "../../session/token.js";
 import type { Precondition } from "../../store/commands/precondition.js";
 import type { RotateCommand, RotateResult } from "../../store/commands/rotate-session.js";
 import type { CallContext } from "../calls/call-context.js";
+import { refuseReusedId, requestSuperseded } from "../calls/idempotent-call.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { refuseReusedId, requestSuperseded } from "../calls/repeatable-call.js";
 import {
   allowsRecovery,
   deriveSuccessor,

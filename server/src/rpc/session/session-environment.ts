@@ -27,8 +27,8 @@ interface SessionCounters {
   countRecovery(outcome: ValidationOutcome): void;
 }
 
-/** The session that a question named. */
-type AskedSession = Pick<ValidateCommand, "tenantId" | "sessionId">;
+/** The session that a request named. */
+type RequestedSession = Pick<ValidateCommand, "tenantId" | "sessionId">;
 
 /** The objects that every handler of the session service works with. */
 export interface SessionEnvironment {
@@ -54,9 +54,9 @@ export interface SessionEnvironment {
    */
   readonly turns: Turns;
   /** Told of a token that was presented from elsewhere than its session is bound to (S-31). */
-  readonly onMismatch: (origin: AuditOrigin, asked: AskedSession) => void;
+  readonly onMismatch: (origin: AuditOrigin, asked: RequestedSession) => void;
   /** Told of the same where a cache found it, with the reason for the entry. */
-  readonly onReported: (origin: AuditOrigin, asked: AskedSession, reason: string) => void;
+  readonly onReported: (origin: AuditOrigin, asked: RequestedSession, reason: string) => void;
   /** Finds the rules of a tenant; undefined where only those of all tenants hold. */
   tenantRules(tenantId: string): TenantRules | undefined;
 }

@@ -20,7 +20,7 @@ import { policyFor, policyNameOf, type SessionEnvironment } from "./session-envi
 export const CREATION_ALLOWANCE_MS = 1000;
 
 /** The parts of a request for a new session that decide about its terms. `policy` is not empty. */
-type TermsAsked = Pick<
+type RequestedTerms = Pick<
   CreateSessionRequest,
   "tenantId" | "policy" | "lifetime" | "aal" | "amr" | "authenticatedAt"
 >;
@@ -30,7 +30,7 @@ type TermsAsked = Pick<
  * Refuses where the tenant has no such policy, or the policy asks for a stronger or fresher
  * authentication.
  */
-export function termsOf(environment: SessionEnvironment, asked: TermsAsked): SessionPolicy {
+export function termsOf(environment: SessionEnvironment, asked: RequestedTerms): SessionPolicy {
   const policy = policyFor(environment, { tenantId: asked.tenantId, name: asked.policy });
   const nowMs = environment.clock.wallMs();
   refuseWeakAuthentication(policy, asked, nowMs);
@@ -53,7 +53,7 @@ export function policyNameAtLogin(
 
 function refuseWeakAuthentication(
   { minAal, maxAuthAgeMs }: SessionPolicy,
-  asked: TermsAsked,
+  asked: RequestedTerms,
   nowMs: number,
 ): void {
   const required = {

@@ -6,8 +6,8 @@ import { encodeFacts, sessionOf, sortedAttributes } from "../../codec/session-co
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
 import type { CallContext } from "../calls/call-context.js";
+import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { refuseReusedId, requestRecord } from "../calls/repeatable-call.js";
 import { refuseDeniedNames } from "../rules/attribute-names.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { ATTRIBUTES_BOUND, attributesFit, UPDATE_RULES } from "../rules/session-rules.js";

@@ -33,8 +33,8 @@ interface ReplyTerms {
   /** The staleness bound L, in ms. */
   readonly maxStalenessMs: number;
   /**
-   * True if the answer may be kept. It may not where the question brought an audience,
-   * a binding or requirements: that verdict answers this question alone (S-18).
+   * True if the answer may be kept. It may not where the request brought an audience,
+   * a binding or requirements: that verdict answers this request alone (S-18).
    */
   readonly cacheable: boolean;
 }

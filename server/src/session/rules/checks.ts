@@ -59,7 +59,7 @@ export interface BindingPresented {
 }
 
 /** The requirements of a request: a pure AND; a fact that is not known does not hold (S-11). */
-export interface RequirementsAsked {
+export interface RequestedRequirements {
   readonly minAal: number;
   readonly maxAuthAgeMs: number | undefined;
   readonly requiredAmr: readonly string[];
@@ -118,7 +118,7 @@ export function evaluateBinding(
  * and methods come before age, so that a step-up is asked for before a repetition.
  */
 export function evaluateRequirements(
-  asked: RequirementsAsked | undefined,
+  asked: RequestedRequirements | undefined,
   facts: CheckedFacts,
   nowMs: number,
 ): Extract<ValidationOutcome, "insufficient-aal" | "authentication-too-old"> | undefined {

@@ -14,8 +14,8 @@ import { compareRevisions, type Revision } from "../revision.js";
  * Only the greatest cutoff of a scope is kept. Putting an older one over a newer
  * one would bring sessions back to life.
  *
- * A cutoff of a subject may spare one session, by issuing it anew at its own revision.
- * That spares it from no other cutoff, so those of more than a subject compare with where
+ * A cutoff of a subject may exempt one session, by issuing it anew at its own revision.
+ * That exempts it from no other cutoff, so those of more than a subject compare with where
  * it was issued first.
  *
  * The memory store runs this. In Redis `lua/lib/cutoff.lua` does, and
@@ -32,13 +32,13 @@ export interface Cutoff {
    */
   readonly createdBeforeMs: number | undefined;
   /** True for the cutoff of a subject. */
-  readonly canSpare: boolean;
+  readonly canExempt: boolean;
   readonly end: SessionEnd;
 }
 
 /** The session's side of the comparison with a cutoff. */
 export interface IssuedSession {
-  /** The head when it was created, or the revision of the event that spared it last. */
+  /** The head when it was created, or the revision of the event that exempted it last. */
   readonly issued: Revision;
   /** The head when it was created. */
   readonly issuedFirst: Revision;
@@ -50,7 +50,7 @@ function isUnder(cutoff: Cutoff, session: IssuedSession): boolean {
   if (cutoff.createdBeforeMs !== undefined) {
     return session.createdAtMs < cutoff.createdBeforeMs;
   }
-  const issued = cutoff.canSpare ? session.issued : session.issuedFirst;
+  const issued = cutoff.canExempt ? session.issued : session.issuedFirst;
   return compareRevisions(issued, cutoff.revision) < 0;
 }
 

@@ -50,7 +50,7 @@ export interface CreateCommand extends Audited {
   readonly recovers?: { readonly sessionId: string; readonly recoveryDigest: string } | undefined;
   /**
    * Given for a session of another store. Its id is kept under `ticket` for `keepMs`, in the same
-   * step; while that ticket holds anything the result is `claimed`, with what it holds. The last
+   * step; while that mapping holds anything the result is `claimed`, with what it holds. The last
    * use of the session was `unusedMs` ago.
    */
   readonly imported?:

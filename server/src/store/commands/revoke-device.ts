@@ -20,7 +20,7 @@ export interface RevokeDeviceCommand extends Audited {
 /** The progress of a device revocation, with the head and instant noted at its first batch. */
 export interface DeviceProgress {
   readonly notedHead: Revision;
-  /** Sessions created after it are spared: they are logins after the call. */
+  /** Sessions created after it are exempted: they are logins after the call. */
   readonly notedAtMs: number;
   readonly after: ListCursor | undefined;
   readonly revokedCount: number;

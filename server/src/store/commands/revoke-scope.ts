@@ -8,7 +8,7 @@ export type RevocationScope =
       readonly kind: "subject";
       readonly tenantId: string;
       readonly subject: string;
-      /** Spared and re-stamped; must be live and belong to the subject. */
+      /** Exempted and re-stamped; must be live and belong to the subject. */
       readonly exceptSessionId: string | undefined;
       /** True: nothing is done where the subject has no sessions. @default false */
       readonly ifAny?: boolean;

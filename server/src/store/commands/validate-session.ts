@@ -3,7 +3,7 @@ import type { Revision } from "../../session/revision.js";
 import type {
   BindingField,
   BindingPresented,
-  RequirementsAsked,
+  RequestedRequirements,
 } from "../../session/rules/checks.js";
 import type { SessionRecord } from "./session-record.js";
 
@@ -20,7 +20,7 @@ export interface ValidateCommand {
   /** The clients among which the session's must be; empty: any. */
   readonly audienceClientIds: readonly string[];
   readonly binding: BindingPresented | undefined;
-  readonly requirements: RequirementsAsked | undefined;
+  readonly requirements: RequestedRequirements | undefined;
   /** The reply must be at least this new, or `StoreBehindError`. */
   readonly minRevision: Revision | undefined;
 }

@@ -10,14 +10,14 @@ import {
 import type { CreateCommand, CreateStep } from "../commands/create-session.js";
 import { REQUEST_ID_REUSED } from "../commands/request.js";
 import { StoreUnavailableError } from "../store-error.js";
+import type { Remembered } from "./partition/idempotency-records.js";
 import { type MemoryPartition, whose } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
 import { findRecoverable, handOver, inherit } from "./partition/recovery.js";
-import type { Remembered } from "./partition/request-book.js";
 import { settleSessions } from "./settle-sessions.js";
 import { clearAway, surveyOldest } from "./survey.js";
 
-/** The steps of one creation that settle what a cutoff ended. The rest is the settler's. */
+/** The steps of one creation that settle what a cutoff ended. The rest is the sweeper's. */
 const SETTLING_STEPS_MAX = 4;
 
 /** The progress of a creation over its steps. */
@@ -71,7 +71,8 @@ export function createSession(
   if (claimed?.kind === "claim" && isLive(partition, claimed.sessionId, nowMs)) {
     return { kind: "claimed", sessionId: claimed.sessionId };
   }
-  const importedAs = command.imported && partition.tickets.read(command.imported.ticket, nowMs);
+  const importedAs =
+    command.imported && partition.importMappings.read(command.imported.ticket, nowMs);
   if (importedAs !== undefined) {
     return { kind: "claimed", sessionId: importedAs };
   }
@@ -191,7 +192,7 @@ function add(creation: Creation): MemoryRecord {
   const { audit, eventId } = command;
   if (command.imported !== undefined) {
     const { ticket, keepMs } = command.imported;
-    partition.tickets.write(ticket, command.sessionId, nowMs + keepMs);
+    partition.importMappings.write(ticket, command.sessionId, nowMs + keepMs);
   }
   if (recovered !== undefined) {
     partition.revoke(recovered, {
@@ -313,8 +314,8 @@ function newRecord(
     tokens: { current: command.tokenDigest, previous: undefined, retired: [] },
     tokenFamily: revision,
     recoveryDigest: command.recoveryDigest,
-    lineId: undefined,
-    heirId: undefined,
+    chainId: undefined,
+    latestRecoveredId: undefined,
     handOut: undefined,
     ended: undefined,
   };

@@ -1,15 +1,15 @@
-import type { TicketCommand } from "../commands/keep-ticket.js";
+import type { ImportMappingCommand } from "../commands/keep-ticket.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
-/** Reads a ticket, writes one that is missing, and keeps it for longer. */
+/** Reads an import mapping, writes one that is missing, and keeps it for longer. */
 export function keepTicket(
   partition: MemoryPartition,
-  { ticket, keepMs, sessionId }: TicketCommand,
+  { ticket, keepMs, sessionId }: ImportMappingCommand,
 ): string | undefined {
   const nowMs = partition.now();
-  const held = partition.tickets.read(ticket, nowMs);
+  const held = partition.importMappings.read(ticket, nowMs);
   if (keepMs === undefined) return held;
   const kept = held ?? sessionId;
-  if (kept !== undefined) partition.tickets.write(ticket, kept, nowMs + keepMs);
+  if (kept !== undefined) partition.importMappings.write(ticket, kept, nowMs + keepMs);
   return kept;
 }

@@ -8,11 +8,11 @@ import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trai
 import type { CreateCommand, CreateStep } from "../commands/create-session.js";
 import { createInSteps } from "../create-in-steps.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
-import { NudgeListeners } from "../nudge-listeners.js";
+import { NotificationListeners } from "../notification-listeners.js";
 import type { Replication } from "../replication.js";
 import type { RevocationLog } from "../revocation-log.js";
+import { RevocationSweeper } from "../revocation-sweeper.js";
 import type { SessionStore } from "../session-store.js";
-import { Settler } from "../settler.js";
 import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
 import { StoreFullError, StoreUnavailableError } from "../store-error.js";
 import type { PartitionSize, StoreCondition } from "../store-measure.js";
@@ -107,10 +107,10 @@ class ProcessStore implements MemoryStore {
   readonly #options: Required<Omit<MemoryStoreOptions, "meter" | "commandTimeoutMs">>;
   readonly #partitions: readonly MemoryPartition[];
   readonly #deploymentId = randomBase62(22);
-  readonly #listeners = new NudgeListeners();
-  readonly #nudged = new Set<number>();
+  readonly #listeners = new NotificationListeners();
+  readonly #notified = new Set<number>();
   #state: "idle" | "running" | "closed" = "idle";
-  readonly #settler: Settler;
+  readonly #sweeper: RevocationSweeper;
   #reapTimer: Timer | undefined;
 
   constructor(options: MemoryStoreOptions) {
@@ -134,12 +134,12 @@ class ProcessStore implements MemoryStore {
           requestsMax,
           audit: { length: this.#options.auditLength, retentionMs: this.#options.auditRetentionMs },
           onAppend: (changed) => {
-            this.#nudge(changed);
+            this.#notify(changed);
           },
         }),
     );
     this.sessions = this.#createSessions();
-    this.#settler = new Settler({
+    this.#sweeper = new RevocationSweeper({
       clock,
       intervalMs: this.#options.reapIntervalMs,
       settle: (...step) => this.sessions.settle(...step),
@@ -159,7 +159,7 @@ class ProcessStore implements MemoryStore {
       if (this.#state === "idle") {
         this.#state = "running";
         this.#scheduleReap();
-        this.#settler.start();
+        this.#sweeper.start();
       }
     });
   }
@@ -217,7 +217,7 @@ class ProcessStore implements MemoryStore {
   async close(): Promise<void> {
     this.#state = "closed";
     this.#reapTimer?.cancel();
-    this.#settler.stop();
+    this.#sweeper.stop();
     this.#listeners.clear();
     await Promise.resolve();
   }
@@ -250,7 +250,7 @@ class ProcessStore implements MemoryStore {
       revoke: (command) => this.#answer(() => revokeSession(this.#of(command.sessionId), command)),
       revokeScope: async (command) => {
         const result = await this.#answer(() => revokeScope(this.#at(command.partition), command));
-        if (command.scope.kind !== "subject") this.#settler.hurry(command.partition);
+        if (command.scope.kind !== "subject") this.#sweeper.hurry(command.partition);
         return result;
       },
       revokeDevice: (command) =>
@@ -267,7 +267,7 @@ class ProcessStore implements MemoryStore {
     return {
       pull,
       pullHistory: pull,
-      onNudge: (listener) => this.#listeners.add(listener),
+      onNotification: (listener) => this.#listeners.add(listener),
     };
   }
 
@@ -318,14 +318,14 @@ class ProcessStore implements MemoryStore {
   }
 
   /** Tells the listeners once the step that appended is over, once for all its events. */
-  #nudge(partition: number): void {
-    if (this.#listeners.isEmpty || this.#nudged.has(partition)) {
+  #notify(partition: number): void {
+    if (this.#listeners.isEmpty || this.#notified.has(partition)) {
       return;
     }
-    this.#nudged.add(partition);
+    this.#notified.add(partition);
     queueMicrotask(() => {
-      this.#nudged.delete(partition);
-      this.#listeners.tell(partition);
+      this.#notified.delete(partition);
+      this.#listeners.notify(partition);
     });
   }
 

@@ -1,7 +1,7 @@
 import { nextDeadlineMs } from "../../session/rules/liveness.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import { isRecoverable, type MemoryRecord, retainedUntilMs } from "./partition/memory-record.js";
-import { keptForHeirMs } from "./partition/recovery.js";
+import { retainedForChainMs } from "./partition/recovery.js";
 
 /**
  * Looks at the sessions whose appointment has come, at most `limit`, deletes those
@@ -21,7 +21,7 @@ export function reapSessions(partition: MemoryPartition, limit: number): number 
     reapOne(partition, record, nowMs);
   }
   partition.requests.forgetExpired(nowMs);
-  partition.tickets.forgetExpired(nowMs, limit);
+  partition.importMappings.forgetExpired(nowMs, limit);
   const expired = partition.audit.trim(nowMs, limit);
   partition.cutoffs.dropSetBefore(nowMs - partition.lifeMaxMs);
   return Math.max(looked, expired);
@@ -42,7 +42,7 @@ function reapOne(partition: MemoryPartition, record: MemoryRecord, nowMs: number
     partition.settle(record, verdict);
   }
   const untilMs =
-    nowMs < retainedMs ? retainedMs : (keptForHeirMs(partition, record, nowMs) ?? retainedMs);
+    nowMs < retainedMs ? retainedMs : (retainedForChainMs(partition, record, nowMs) ?? retainedMs);
   if (nowMs >= untilMs) {
     partition.delete(record);
   } else {

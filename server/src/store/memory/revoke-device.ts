@@ -8,10 +8,10 @@ import type {
 } from "../commands/revoke-device.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
-import { findHeir, isRevoked } from "./partition/recovery.js";
+import { findLatestRecovered, isRevoked } from "./partition/recovery.js";
 
 /** The most ids of the subject's index that one batch asks for their device. */
-const DEVICE_LOOK_MAX = 100;
+const DEVICE_SCAN_MAX = 100;
 
 /** The most sessions of the device that one batch ends, so that no step is long. */
 const DEVICE_END_MAX = 10;
@@ -19,9 +19,9 @@ const DEVICE_END_MAX = 10;
 /**
  * Ends one batch of a subject's sessions on one device. The head and the instant noted
  * at the first batch bound all of them: a login that happens in between is not what the
- * caller meant to end. A session that is recovered in between is, and its heir ends. The last batch
- * tells caches to ask anew about the subject: they may hold a session that has ended here by a clock
- * that went ahead.
+ * caller meant to end. A session that is recovered in between is, and its latest recovered session
+ * ends. The last batch tells caches to ask anew about the subject: they may hold a session that has
+ * ended here by a clock that went ahead.
  */
 export function revokeDevice(
   partition: MemoryPartition,
@@ -39,19 +39,19 @@ export function revokeDevice(
   const from = known?.progress ?? command.progress ?? begin(partition, nowMs);
   const index = partition.indexOf(keyDigest(command.tenantId, command.subject));
   // One more than a batch, to know if it is the last.
-  const found = index?.after(from.after, DEVICE_LOOK_MAX + 1) ?? [];
+  const found = index?.after(from.after, DEVICE_SCAN_MAX + 1) ?? [];
   let { after, revision, revokedCount } = from;
   let looked = 0;
   let ofDevice = 0;
-  for (const entry of found.slice(0, DEVICE_LOOK_MAX)) {
+  for (const entry of found.slice(0, DEVICE_SCAN_MAX)) {
     if (ofDevice === DEVICE_END_MAX) break;
     const record = partition.records.get(entry.sessionId);
     if (record?.device.id === command.deviceId) {
       ofDevice += 1;
-      const heir = findHeir(partition, record);
-      if (isOlder(record, from) && !isRevoked(partition, heir, nowMs)) {
+      const latest = findLatestRecovered(partition, record);
+      if (isOlder(record, from) && !isRevoked(partition, latest, nowMs)) {
         revokedCount += 1;
-        revision = revokeOne(partition, heir, { command, nowMs, number: revokedCount });
+        revision = revokeOne(partition, latest, { command, nowMs, number: revokedCount });
       }
     }
     after = entry;

@@ -14,7 +14,7 @@ import type { MemoryRecord } from "./partition/memory-record.js";
 import { beginSettling, SETTLE_MAX, settleEnded } from "./settle-sessions.js";
 
 /**
- * Ends many sessions by a cutoff. The spared session is re-stamped in the same
+ * Ends many sessions by a cutoff. The exempted session is re-stamped in the same
  * step: stamped later, it would be dead in between.
  */
 export function revokeScope(
@@ -29,8 +29,8 @@ export function revokeScope(
   }
   const scope = toCutoffScope(command.scope);
   const createdBeforeMs = boundInstant(command.scope, nowMs);
-  const spared = findSpared(partition, command.scope, nowMs);
-  if (spared === "not-live") {
+  const exempt = findExempt(partition, command.scope, nowMs);
+  if (exempt === "not-live") {
     return { kind: "except-not-live" };
   }
   if (!partition.cutoffs.hasRoomFor(scope, createdBeforeMs !== undefined)) {
@@ -45,20 +45,20 @@ export function revokeScope(
   const countEstimate =
     command.scope.kind === "tenant"
       ? (command.scope.countEstimate ?? partition.counts.liveOf(keyDigest(command.scope.tenantId)))
-      : indexed - (spared === undefined ? 0 : 1);
+      : indexed - (exempt === undefined ? 0 : 1);
   const { reason, initiatingEntity, reasonUser } = command.cause;
   const end = { reason, atMs: nowMs, initiatingEntity, reasonUser };
   if (scope.kind !== "subject" || indexed > 0) {
     partition.cutoffs.raise(scope, { revision, createdBeforeMs, end });
   }
-  if (spared !== undefined) {
-    spared.issued = revision;
+  if (exempt !== undefined) {
+    exempt.issued = revision;
   }
   if (index !== undefined) {
     // Of a subject at once, unless there are too many for one step.
     settleEnded(partition, recordsOf(partition, index.after(undefined, SETTLE_MAX)));
   }
-  // The spared one may be among those that the step has looked at, so it counts here.
+  // The exempted one may be among those that the step has looked at, so it counts here.
   if (scope.kind !== "subject" || indexed > SETTLE_MAX) {
     beginSettling(partition);
   }
@@ -125,7 +125,7 @@ function boundInstant(scope: RevocationScope, nowMs: number): number | undefined
     : undefined;
 }
 
-function findSpared(
+function findExempt(
   partition: MemoryPartition,
   scope: RevocationScope,
   nowMs: number,

@@ -3,11 +3,11 @@ import { REQUEST_ID_REUSED } from "../commands/request.js";
 import type { RevokeCommand, RevokeResult } from "../commands/revoke-session.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
-import { heirIdOf } from "./partition/recovery.js";
+import { latestRecoveredIdOf } from "./partition/recovery.js";
 
 /**
  * Ends one session, also an expired one, which might be recovered otherwise, and in place of one
- * that was recovered its heir.
+ * that was recovered its latest recovered session.
  */
 export function revokeSession(partition: MemoryPartition, command: RevokeCommand): RevokeResult {
   const nowMs = partition.now();
@@ -26,18 +26,18 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   if (!holdsToken(record, command.presentedDigest, nowMs)) {
     return { kind: "not-found" };
   }
-  const sessionId = heirIdOf(partition, record);
-  const heir = partition.records.get(sessionId);
-  if (heir === undefined) {
+  const sessionId = latestRecoveredIdOf(partition, record);
+  const latest = partition.records.get(sessionId);
+  if (latest === undefined) {
     return withoutRecord(partition, { ...command, sessionId }, nowMs);
   }
-  const recoveredAs = heir === record ? undefined : heir.sessionId;
-  const verdict = partition.judge(heir, nowMs);
+  const recoveredAs = latest === record ? undefined : latest.sessionId;
+  const verdict = partition.judge(latest, nowMs);
   if (verdict.kind === "dead" && verdict.revision !== undefined) {
     return { kind: "already-revoked", revision: verdict.revision, leaseMaxMs, recoveredAs };
   }
   const { reason, initiatingEntity, reasonUser } = command.cause;
-  const revision = partition.revoke(heir, {
+  const revision = partition.revoke(latest, {
     end: { reason, atMs: nowMs, initiatingEntity, reasonUser },
     eventId: command.eventId,
     audit: command.audit,
@@ -50,10 +50,10 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
 
 function withoutRecord(
   partition: MemoryPartition,
-  { sessionId, precondition, eventId, tellsCaches }: RevokeCommand,
+  { sessionId, precondition, eventId, notifiesCaches }: RevokeCommand,
   atMs: number,
 ): RevokeResult {
-  if (tellsCaches !== true) return { kind: "no-record" };
+  if (notifiesCaches !== true) return { kind: "no-record" };
   for (const [index, tenantId] of (precondition?.tenantIds ?? [""]).entries()) {
     const change = { eventId: `${eventId}.${index + 1}`, trigger: undefined, atMs };
     partition.appendChanged({ sessionId, tenantId }, change);

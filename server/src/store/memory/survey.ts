@@ -5,7 +5,7 @@ import { isRecoverable, type MemoryRecord, type RecordedEnd } from "./partition/
 import { WAITING_FROM } from "./partition/subject-index.js";
 
 /** The most sessions that are looked at where one more fits whatever lives. */
-const LOOK_MAX = 60;
+const SCAN_MAX = 60;
 
 /** The creation that the sessions are looked at for. */
 interface Creation {
@@ -46,7 +46,7 @@ export function surveyOldest(
   const counted = index?.walkable ?? 0;
   const hasRoom = max === 0 || counted < max;
   const isSearched = device.max > 0;
-  const oldest = index?.oldestWalkable(hasRoom && !isSearched ? LOOK_MAX : max + STEP_MAX) ?? [];
+  const oldest = index?.oldestWalkable(hasRoom && !isSearched ? SCAN_MAX : max + STEP_MAX) ?? [];
   const live: MemoryRecord[] = [];
   const dead: Dead[] = [];
   for (const { sessionId } of oldest) {

@@ -1,11 +1,11 @@
-import type { TicketCommand } from "../commands/keep-ticket.js";
+import type { ImportMappingCommand } from "../commands/keep-ticket.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { toBytes } from "./reply/reply.js";
 
-/** Reads a ticket, writes one that is missing, and keeps it for longer. */
+/** Reads an import mapping, writes one that is missing, and keeps it for longer. */
 export async function keepTicket(
   link: RedisLink,
-  { partition, ticket, keepMs, sessionId }: TicketCommand,
+  { partition, ticket, keepMs, sessionId }: ImportMappingCommand,
 ): Promise<string | undefined> {
   const reply = await link.run("keep_ticket", {
     partition,

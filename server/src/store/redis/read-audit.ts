@@ -1,26 +1,26 @@
 import {
-  AUDIT_LOOK_MAX,
+  AUDIT_SCAN_MAX,
   AUDIT_READ_MAX,
   type AuditEntry,
   type AuditPage,
   type AuditQuery,
   type ExportBatch,
   type ExportStep,
-  numberOfPlace,
-  placeOfNumber,
+  encodeOffset,
+  decodeOffset,
 } from "../audit-trail.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { parseEntity, parseReason } from "./reply/decode-session.js";
 import { decodeRevision, readJsonFields, ReplyList, toNumber } from "./reply/reply.js";
 
-const FIRST_PLACE = { atMs: 0, order: 0 };
+const FIRST_OFFSET = { atMs: 0, order: 0 };
 
 /** The digits before the fields of an entry: its chain. */
 const CHAIN_LENGTH = 40;
 
 /** Reads entries of the audit trail, newest first. */
 export async function readAudit(link: RedisLink, query: AuditQuery): Promise<AuditPage> {
-  const { partition, stream, before, limit, look = AUDIT_LOOK_MAX, sinceMs = 0, filter } = query;
+  const { partition, stream, before, limit, look = AUDIT_SCAN_MAX, sinceMs = 0, filter } = query;
   const reply = await link.run("read_audit", {
     partition,
     attempt: "read the audit trail",
@@ -28,10 +28,10 @@ export async function readAudit(link: RedisLink, query: AuditQuery): Promise<Aud
     args: [
       JSON.stringify({
         trail: stream,
-        before: before === undefined ? undefined : numberOfPlace(before),
-        since: numberOfPlace({ atMs: sinceMs, order: 0 }),
+        before: before === undefined ? undefined : encodeOffset(before),
+        since: encodeOffset({ atMs: sinceMs, order: 0 }),
         limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
-        look: Math.min(Math.max(look, 1), AUDIT_LOOK_MAX),
+        look: Math.min(Math.max(look, 1), AUDIT_SCAN_MAX),
         // An empty text is no text: absent in JSON.
         tenant: filter?.tenantId === "" ? undefined : filter?.tenantId,
         subject: filter?.subject === "" ? undefined : filter?.subject,
@@ -44,7 +44,7 @@ export async function readAudit(link: RedisLink, query: AuditQuery): Promise<Aud
   return {
     looked: list.number(0),
     entries: decodeEntries(partition, list),
-    through: through === undefined ? undefined : placeOfNumber(toNumber(through)),
+    through: through === undefined ? undefined : decodeOffset(toNumber(through)),
   };
 }
 
@@ -63,7 +63,7 @@ export async function exportAudit(
         exporter,
         claim: claimMs,
         limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
-        written: written && numberOfPlace(written.place ?? FIRST_PLACE),
+        written: written && encodeOffset(written.place ?? FIRST_OFFSET),
         told: written?.missed,
       }),
     ],
@@ -92,7 +92,7 @@ function decodeEntry(partition: number, place: number, entry: string): AuditEntr
   const fields = readJsonFields(entry.slice(CHAIN_LENGTH));
   const revision = fields.get("rev");
   return {
-    place: placeOfNumber(place),
+    place: decodeOffset(place),
     eventId: fields.get("id") ?? "",
     method: fields.get("method") ?? "",
     caller: fields.get("caller") ?? "",

@@ -4,12 +4,12 @@ import { sleep } from "../../base/sleep.js";
 import { within } from "../../base/within.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
-import { NudgeListeners } from "../nudge-listeners.js";
+import { NotificationListeners } from "../notification-listeners.js";
 import type { PullResult, RevocationLog } from "../revocation-log.js";
 import { reassertEvents } from "./failover/reassert-events.js";
 import { recallEvents } from "./failover/recall-events.js";
 import type { HistoryReport } from "./link/history-report.js";
-import type { Lines } from "./link/lines.js";
+import type { RedisConnections } from "./link/redis-connections.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.js";
 
@@ -22,21 +22,21 @@ const NAMING_PARTITION = 0;
  */
 const WITNESS_WAITS_MS = [10, 20, 40, 80, 120, 130];
 
-/** The longest wait of the line of revocations for that of calls before it opens a partition, in ms. */
+/** The longest wait of the connection for revocations for the other before it opens a partition, in ms. */
 const CALLS_FIRST_MS = 200;
 
 /** The revocations under way above which none brings a pull of its own: that is a storm. */
-const NUDGING_MAX = 4;
+const NOTIFYING_MAX = 4;
 
 /** The parts of the log. */
 interface LogOptions {
-  readonly lines: Lines;
+  readonly connections: RedisConnections;
   /** The staleness bound that this replica grants, in ms. */
   readonly leaseMaxMs: number;
   readonly clock: Clock;
   /** Told what pulls find out about the history. */
   readonly report: HistoryReport;
-  /** False where there are no nudges, and timers find the news. */
+  /** False where there are no notifications, and timers find new events. */
   readonly pubSub: boolean;
   /** In place of `CALLS_FIRST_MS`. */
   readonly callsFirstMs: number | undefined;
@@ -55,11 +55,11 @@ interface LogOptions {
  * go on with a gap once the log has grown past them. So it looks for a replica that has
  * followed, and where none answers it opens a generation, from which every position is judged.
  *
- * Pulls go on whether or not anybody calls. So they look after the line of calls as well: they
+ * Pulls go on whether or not anybody calls. So they look after the connection for calls as well: they
  * see if it serves, and open what is closed there.
  */
 export class RedisLog implements RevocationLog {
-  readonly #lines: Lines;
+  readonly #connections: RedisConnections;
   readonly #leaseMaxMs: number;
   readonly #clock: Clock;
   readonly #report: HistoryReport;
@@ -68,27 +68,27 @@ export class RedisLog implements RevocationLog {
   readonly #servedAtMs: number[];
   /** The partitions whose latest events were read when they were opened first. */
   readonly #recalled = new Set<number>();
-  readonly #listeners = new NudgeListeners();
+  readonly #listeners = new NotificationListeners();
   #deploymentId = randomBase62(22);
   #isNamed = false;
   #revoking = 0;
 
-  constructor({ lines, leaseMaxMs, clock, report, pubSub, callsFirstMs }: LogOptions) {
-    this.#lines = lines;
+  constructor({ connections, leaseMaxMs, clock, report, pubSub, callsFirstMs }: LogOptions) {
+    this.#connections = connections;
     this.#leaseMaxMs = leaseMaxMs;
     this.#clock = clock;
     this.#report = report;
     this.#pubSub = pubSub;
     this.#servedAtMs = Array<number>(PARTITION_COUNT).fill(clock.monotonicMs());
-    lines.calls.openWith(async (partition) => {
-      await this.#pull(lines.calls, { partition, from: undefined, limit: 1 });
+    connections.calls.openWith(async (partition) => {
+      await this.#pull(connections.calls, { partition, from: undefined, limit: 1 });
     });
-    lines.revocations.openWith(async (partition) => {
-      // A line that broke may lead to a successor now, and this one still to the replaced primary:
-      // a revocation there would be lost.
+    connections.revocations.openWith(async (partition) => {
+      // A connection that broke may lead to a successor now, and this one still to the replaced
+      // primary: a revocation there would be lost.
       const endsAtMs = systemClock.monotonicMs() + (callsFirstMs ?? CALLS_FIRST_MS);
       await within(endsAtMs, this.#callsAreOpen(partition, endsAtMs));
-      await this.#pull(lines.revocations, { partition, from: undefined, limit: 1 });
+      await this.#pull(connections.revocations, { partition, from: undefined, limit: 1 });
     });
   }
 
@@ -96,20 +96,20 @@ export class RedisLog implements RevocationLog {
   unservedMs(): readonly number[] {
     const nowMs = this.#clock.monotonicMs();
     return this.#servedAtMs.map((servedAtMs, partition) =>
-      this.#lines.calls.isServing(partition) ? 0 : nowMs - servedAtMs,
+      this.#connections.calls.isServing(partition) ? 0 : nowMs - servedAtMs,
     );
   }
 
   /** Tells the name of the data as it was read last, also while its partition is away. */
   async deploymentId(): Promise<string> {
     if (!this.#isNamed) {
-      await this.#lines.revocations.ready(NAMING_PARTITION);
+      await this.#connections.revocations.ready(NAMING_PARTITION);
     }
     return this.#deploymentId;
   }
 
   async pull(partition: number, from: Revision | undefined, limit: number): Promise<PullResult> {
-    const { revocations } = this.#lines;
+    const { revocations } = this.#connections;
     await revocations.ready(partition);
     const result = await this.#pull(revocations, { partition, from, limit });
     this.#openForCalls(partition);
@@ -122,47 +122,50 @@ export class RedisLog implements RevocationLog {
     from: Revision | undefined,
     limit: number,
   ): Promise<PullResult> {
-    const { calls } = this.#lines;
+    const { calls } = this.#connections;
     await calls.ready(partition);
     return await this.#pull(calls, { partition, from, limit });
   }
 
-  onNudge(listener: (partition: number) => void): () => void {
+  onNotification(listener: (partition: number) => void): () => void {
     return this.#listeners.add(listener);
   }
 
-  /** Tells the listeners that a partition probably has news. */
-  nudge(partition: number): void {
-    this.#listeners.tell(partition);
+  /** Tells the listeners that a partition probably has new events. */
+  notify(partition: number): void {
+    this.#listeners.notify(partition);
   }
 
   /**
-   * Runs a revocation and nudges for it before its answer. The pull then follows it on the same
+   * Runs a revocation and notifies listeners before its answer. The pull then follows it on the same
    * connection, and streams have the event when the caller has its OK. Not in a storm: Redis's
-   * own nudge causes a pull as well, and two for each revocation would slow it down.
+   * own notification causes a pull as well, and two for each revocation would slow it down.
    *
    * The events in the revocation's reply are not used: only a pull compares histories.
    */
-  async withNudge<Result>(partition: number, revoke: () => Promise<Result>): Promise<Result> {
+  async withNotification<Result>(
+    partition: number,
+    revoke: () => Promise<Result>,
+  ): Promise<Result> {
     this.#revoking += 1;
     try {
       const result = revoke();
-      if (this.#pubSub && this.#revoking <= NUDGING_MAX) this.nudge(partition);
+      if (this.#pubSub && this.#revoking <= NOTIFYING_MAX) this.notify(partition);
       return await result;
     } finally {
       this.#revoking -= 1;
     }
   }
 
-  /** Resolves once the line of calls has a connection again, and was pulled there or refused. */
+  /** Resolves once the connection for calls is up again, and was pulled there or refused. */
   async #callsAreOpen(partition: number, endsAtMs: number): Promise<void> {
-    const { calls } = this.#lines;
+    const { calls } = this.#connections;
     while (!calls.isConnected && systemClock.monotonicMs() < endsAtMs) await sleep(5);
     await calls.ready(partition).catch(() => undefined);
   }
 
   #openForCalls(partition: number): void {
-    const { calls } = this.#lines;
+    const { calls } = this.#connections;
     calls.ready(partition).then(
       () => {
         if (calls.isServing(partition)) this.#servedAtMs[partition] = this.#clock.monotonicMs();
@@ -175,13 +178,13 @@ export class RedisLog implements RevocationLog {
   #recall(partition: number): void {
     if (this.#recalled.has(partition)) return;
     this.#recalled.add(partition);
-    recallEvents(this.#lines.calls, partition).catch(() => {
+    recallEvents(this.#connections.calls, partition).catch(() => {
       this.#recalled.delete(partition);
     });
   }
 
   #remember({ head, events }: PullResult): void {
-    const { knowledge } = this.#lines.revocations;
+    const { knowledge } = this.#connections.revocations;
     for (const event of events) knowledge.events.remember(event);
     if (events.length > 0) knowledge.noteSource(head.partition, head.generation);
   }
@@ -210,7 +213,7 @@ export class RedisLog implements RevocationLog {
           this.#deploymentId = pulled.deploymentId;
           this.#isNamed = true;
         }
-        if (link === this.#lines.revocations) this.#remember(pulled.result);
+        if (link === this.#connections.revocations) this.#remember(pulled.result);
         if (link.knowledge.events.isHeldBy(pulled.result.head)) return pulled.result;
         // Nothing is read from a history that lacks what this replica remembers.
         this.#report.noteReassertion(await reassertEvents(link, place.partition));

@@ -10,14 +10,14 @@ import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
 import { reapRound } from "../reaping.js";
 import type { Replication } from "../replication.js";
 import type { RevocationLog } from "../revocation-log.js";
+import { RevocationSweeper } from "../revocation-sweeper.js";
 import type { SessionStore } from "../session-store.js";
-import { Settler } from "../settler.js";
 import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
 import type { PartitionSize, StoreCondition } from "../store-measure.js";
 import type { Store, StoreOptions } from "../store.js";
 import { appendDenied } from "./append-denied.js";
 import { createSession } from "./create-session.js";
-import { Fitness, UnfitRedisError } from "./doctor/fitness.js";
+import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
 import { exportArchive } from "./export-archive.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
 import { findSessions } from "./find-sessions.js";
@@ -28,9 +28,9 @@ import { EventMemory } from "./link/event-memory.js";
 import { failureReason } from "./link/failure-reason.js";
 import { HistoryReport } from "./link/history-report.js";
 import { createKeySpace } from "./link/keys.js";
-import { disconnect, Lines } from "./link/lines.js";
 import { LinkState } from "./link/link-state.js";
 import { PartitionKnowledge } from "./link/partition-knowledge.js";
+import { disconnect, RedisConnections } from "./link/redis-connections.js";
 import { Rights } from "./link/rights.js";
 import type { ScriptClient } from "./link/scripts.js";
 import { listSessions } from "./list-sessions.js";
@@ -75,14 +75,14 @@ export interface RedisStoreOptions extends StoreOptions {
   readonly dangerousRedis?: boolean;
   /** The beginning of every key, so that deployments can share a Redis. @default "cc:" */
   readonly namespace?: string;
-  /** True if replicas tell each other of news. Otherwise their timers find it. @default true */
+  /** True if replicas tell each other of new events. Otherwise their timers find it. @default true */
   readonly pubSub?: boolean;
   /**
    * The time for which this replica remembers the log's events, in ms. What a failover loses of
-   * them is said again. 0: nothing is. @default 300_000
+   * them is replayed. 0: nothing is. @default 300_000
    */
   readonly rememberForMs?: number;
-  /** The longest wait of revocations for the line of calls after a break, in ms. @default 200 */
+  /** The longest wait of revocations for the connection for calls after a break, in ms. @default 200 */
   readonly callsFirstMs?: number;
   /** Time between two rounds of the reaper, in ms, ± 20 %. 0: it never runs. @default 1_000 */
   readonly reapIntervalMs?: number;
@@ -105,16 +105,16 @@ class RedisStore implements Store {
   readonly log: RevocationLog;
   readonly audit: AuditTrail;
   readonly #options: RedisStoreOptions;
-  readonly #lines: Lines;
+  readonly #connections: RedisConnections;
   readonly #subscriber: ScriptClient | undefined;
   readonly #state: LinkState;
-  readonly #fitness: Fitness;
+  readonly #preflight: Preflight;
   readonly #rights: Rights;
   readonly #log: RedisLog;
   readonly #report: HistoryReport;
   readonly #replicaWaits: ReplicaWaits;
   readonly #channel: string;
-  readonly #settler: Settler;
+  readonly #sweeper: RevocationSweeper;
   #reapTimer: Timer | undefined;
   #hasStarted = false;
   #closed = false;
@@ -129,12 +129,12 @@ class RedisStore implements Store {
     } = options;
     const target = parseRedisUrl(options.url);
     const keys = createKeySpace(options.namespace ?? "cc:");
-    this.#channel = keys.nudgeChannel;
+    this.#channel = keys.notificationChannel;
     const { clock, log = silentLog, meter: command } = options;
     const { rememberForMs: keptMs = REMEMBER_FOR_MS } = options;
     const events = new EventMemory({ clock, keptMs, keptMax: logRetention });
     this.#state = new LinkState(clock, log, PARTITION_COUNT);
-    this.#lines = new Lines({
+    this.#connections = new RedisConnections({
       target,
       connection: { commandTimeoutMs, credentials },
       keys,
@@ -144,27 +144,27 @@ class RedisStore implements Store {
       auditLength: options.auditLength ?? AUDIT_LENGTH,
       knowledge: new PartitionKnowledge(clock, events),
       states: this.#state,
-      onDenied: this.#tellDenied,
+      onDenied: this.#logDenied,
       onReady: () => {
-        this.#tellDenied(undefined);
+        this.#logDenied(undefined);
         // A running authority never ends for what it finds: its log and a metric tell.
-        if (this.#hasStarted) this.#fitness.look().catch(ignore);
+        if (this.#hasStarted) this.#preflight.check().catch(ignore);
       },
       onNodes: () => {
-        this.#fitness.expire();
+        this.#preflight.expire();
       },
     });
-    const { client } = this.#lines;
+    const { client } = this.#connections;
     this.#rights = new Rights({ client, keys, clock, log });
-    this.#fitness = new Fitness({ client, clock, log });
+    this.#preflight = new Preflight({ client, clock, log });
     this.audit = {
-      appendDenied: (partition, calls) => appendDenied(this.#lines.calls, partition, calls),
-      read: (query) => readAudit(this.#lines.calls, query),
-      export: (step) => exportAudit(this.#lines.calls, step),
+      appendDenied: (partition, calls) => appendDenied(this.#connections.calls, partition, calls),
+      read: (query) => readAudit(this.#connections.calls, query),
+      export: (step) => exportAudit(this.#connections.calls, step),
     };
     this.#report = new HistoryReport(clock, log);
     this.#log = new RedisLog({
-      lines: this.#lines,
+      connections: this.#connections,
       leaseMaxMs: options.maxStalenessMs,
       clock,
       report: this.#report,
@@ -183,7 +183,7 @@ class RedisStore implements Store {
     // Without a listener the driver prints errors. It fails as the other connection does.
     this.#subscriber?.on("error", ignore);
     this.sessions = this.#createSessions();
-    this.#settler = new Settler({
+    this.#sweeper = new RevocationSweeper({
       clock: options.clock,
       intervalMs: options.reapIntervalMs ?? 1_000,
       settle: (...step) => this.sessions.settle(...step),
@@ -192,27 +192,27 @@ class RedisStore implements Store {
 
   async start(): Promise<void> {
     this.#subscribe();
-    await this.#lines.connect();
+    await this.#connections.connect();
     this.#hasStarted = true;
-    if (this.#lines.calls.isConnected) await this.#fitness.look();
-    const { unfit } = this.#fitness;
-    if (unfit.length > 0 && this.#options.dangerousRedis !== true) {
-      throw new UnfitRedisError(unfit);
+    if (this.#connections.calls.isConnected) await this.#preflight.check();
+    const { failures } = this.#preflight;
+    if (failures.length > 0 && this.#options.dangerousRedis !== true) {
+      throw new UnsafeRedisError(failures);
     }
     this.#scheduleReap();
-    this.#settler.start();
+    this.#sweeper.start();
   }
 
   async setIncident(command: SetIncidentCommand): Promise<SetIncidentResult> {
-    return await setIncident(this.#lines.calls, command);
+    return await setIncident(this.#connections.calls, command);
   }
 
   async exportArchive(step: ArchiveStep): Promise<ArchiveBatch | undefined> {
-    return await exportArchive(this.#lines.calls, step);
+    return await exportArchive(this.#connections.calls, step);
   }
 
   async readStatistics(query: StatisticsQuery): Promise<PartitionStatistics> {
-    return await readStatistics(this.#lines.calls, query);
+    return await readStatistics(this.#connections.calls, query);
   }
 
   async deploymentId(): Promise<string> {
@@ -224,9 +224,9 @@ class RedisStore implements Store {
     return {
       eventsLost: lost,
       eventsReasserted: said,
-      ...this.#lines.condition(),
+      ...this.#connections.condition(),
       unservedMs: this.#log.unservedMs(),
-      unfitChecks: [...new Set(this.#fitness.unfit.map(({ check }) => check))],
+      unfitChecks: [...new Set(this.#preflight.failures.map(({ check }) => check))],
     };
   }
 
@@ -235,38 +235,38 @@ class RedisStore implements Store {
   }
 
   replacedForMs(): number {
-    return this.#fitness.replacedForMs;
+    return this.#preflight.replacedForMs;
   }
 
   leastWaitMs(): number {
-    return this.#lines.calls.outstanding.takeLeastWaitMs();
+    return this.#connections.calls.outstanding.takeLeastWaitMs();
   }
 
   now(): number {
-    return this.#lines.calls.knowledge.now();
+    return this.#connections.calls.knowledge.now();
   }
 
   async measure(): Promise<readonly PartitionSize[]> {
-    return await measurePartitions(this.#lines.calls);
+    return await measurePartitions(this.#connections.calls);
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    for (const told of [this.#state, this.#rights, this.#fitness]) told.stop();
+    for (const told of [this.#state, this.#rights, this.#preflight]) told.stop();
     this.#reapTimer?.cancel();
-    this.#settler.stop();
+    this.#sweeper.stop();
     await Promise.all([
-      this.#lines.close(),
+      this.#connections.close(),
       ...[this.#subscriber, this.#replicaWaits.client].map(disconnect),
     ]);
   }
 
-  readonly #tellDenied = (error: unknown): void => {
-    this.#rights.tellDenied(error).catch(ignore);
+  readonly #logDenied = (error: unknown): void => {
+    this.#rights.logDenied(error).catch(ignore);
   };
 
   #createSessions(): SessionStore {
-    const { calls: link, revocations } = this.#lines;
+    const { calls: link, revocations } = this.#connections;
     const log = this.#log;
     const { auditRetentionMs = AUDIT_RETENTION_MS } = this.#options;
     return {
@@ -284,12 +284,14 @@ class RedisStore implements Store {
       rotate: (command) => rotateSession(link, command),
       replace: (command) => replaceSession(link, command),
       revoke: (command) =>
-        log.withNudge(partitionOf(command.sessionId), () => revokeSession(revocations, command)),
+        log.withNotification(partitionOf(command.sessionId), () =>
+          revokeSession(revocations, command),
+        ),
       revokeScope: async (command) => {
-        const result = await log.withNudge(command.partition, () =>
+        const result = await log.withNotification(command.partition, () =>
           revokeScope(revocations, command),
         );
-        if (command.scope.kind !== "subject") this.#settler.hurry(command.partition);
+        if (command.scope.kind !== "subject") this.#sweeper.hurry(command.partition);
         return result;
       },
       revokeDevice: (command) => revokeDevice(link, command),
@@ -298,7 +300,7 @@ class RedisStore implements Store {
     };
   }
 
-  /** Listens on a connection of its own. If it breaks, nudges are lost, and never an event. */
+  /** Listens on a connection of its own. If it breaks, notifications are lost, and never an event. */
   #subscribe(): void {
     const subscriber = this.#subscriber;
     if (subscriber === undefined) {
@@ -306,11 +308,11 @@ class RedisStore implements Store {
     }
     subscriber.on("ready", () => {
       subscriber.subscribe(this.#channel).catch((error: unknown) => {
-        if (failureReason(error) === "NOPERM") this.#tellDenied(error);
+        if (failureReason(error) === "NOPERM") this.#logDenied(error);
       });
     });
     subscriber.on("message", (_channel: string, partition: string) => {
-      this.#log.nudge(Number(partition));
+      this.#log.notify(Number(partition));
     });
     subscriber.connect().catch(ignore);
   }
@@ -332,11 +334,11 @@ class RedisStore implements Store {
   }
 
   async #reapAll(): Promise<void> {
-    if (this.#lines.client.status === "ready" && this.#fitness.isDue) {
-      await this.#fitness.look();
-      await this.#rights.tellDenied(undefined);
+    if (this.#connections.client.status === "ready" && this.#preflight.isDue) {
+      await this.#preflight.check();
+      await this.#rights.logDenied(undefined);
     }
-    await this.#lines.prepare();
+    await this.#connections.prepare();
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       // One that cannot be reaped, because its slot is being moved, does not keep the others.
       await reapRound(this.sessions, partition).catch(ignore);

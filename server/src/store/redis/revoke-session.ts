@@ -25,7 +25,7 @@ export async function revokeSession(
       ...link.auditArgument(command.audit, command.cause.reasonAdmin),
       event: command.eventId,
       presented: command.presentedDigest,
-      tell: command.tellsCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
+      tell: command.notifiesCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
       ...encodePrecondition(command.precondition),
       ...encodeCause(command.cause),
     },
@@ -34,12 +34,12 @@ export async function revokeSession(
   switch (status) {
     case "REVOKED":
     case "ALREADY": {
-      const heirId = reply.text(3);
+      const latestRecoveredId = reply.text(3);
       return {
         kind: status === "REVOKED" ? "revoked" : "already-revoked",
         revision: decodeRevision(partitionOf(sessionId), reply.text(1)),
         leaseMaxMs: reply.number(2),
-        recoveredAs: heirId === "" ? undefined : heirId,
+        recoveredAs: latestRecoveredId === "" ? undefined : latestRecoveredId,
       };
     }
     case "NOT_FOUND":

@@ -15,13 +15,13 @@ import { encodeRevision, type Reply, ReplyList } from "./reply/reply.js";
  * go to Redis. The rest of what a request may ask is rare, so it goes as JSON and is
  * absent otherwise.
  *
- * The questions of one partition and one turn of the event loop share a script call, whoever
+ * The requests of one partition and one turn of the event loop share a script call, whoever
  * asked them. None joins a call that was sent, and equal tokens are not merged: every answer is
- * read after its question came, so it knows every revocation that was confirmed before (R1).
+ * read after its request came, so it knows every revocation that was confirmed before (R1).
  */
 
 /** A command, and the ways to tell its caller. */
-interface Question {
+interface QueuedValidation {
   readonly command: ValidateCommand;
   readonly traces: readonly CallTrace[];
   readonly resolve: (reply: ValidateReply) => void;
@@ -37,11 +37,11 @@ const NO_TOKEN = "0".repeat(DIGEST_CHARS);
 export function createValidate(
   link: RedisLink,
 ): (command: ValidateCommand) => Promise<ValidateReply> {
-  const unsent = new Map<number, Question[]>();
+  const unsent = new Map<number, QueuedValidation[]>();
   function endTurn(): void {
-    for (const [partition, questions] of unsent) {
-      for (let first = 0; first < questions.length; first += STEP_SESSIONS) {
-        send(link, partition, questions.slice(first, first + STEP_SESSIONS));
+    for (const [partition, requests] of unsent) {
+      for (let first = 0; first < requests.length; first += STEP_SESSIONS) {
+        send(link, partition, requests.slice(first, first + STEP_SESSIONS));
       }
     }
     unsent.clear();
@@ -51,48 +51,48 @@ export function createValidate(
     new Promise((resolve, reject) => {
       if (unsent.size === 0) setImmediate(endTurn);
       const partition = partitionOf(command.sessionId);
-      const question = { command, traces: activeTraces(), resolve, reject };
-      const questions = unsent.get(partition);
-      if (questions === undefined) unsent.set(partition, [question]);
-      else questions.push(question);
+      const request = { command, traces: activeTraces(), resolve, reject };
+      const requests = unsent.get(partition);
+      if (requests === undefined) unsent.set(partition, [request]);
+      else requests.push(request);
     });
 }
 
-/** Runs one script for some questions, and tells each its answer or its error. */
-function send(link: RedisLink, partition: number, questions: readonly Question[]): void {
-  ask(link, partition, questions).catch((error: unknown) => {
-    for (const { reject } of questions) reject(error);
+/** Runs one script for some requests, and tells each its answer or its error. */
+function send(link: RedisLink, partition: number, requests: readonly QueuedValidation[]): void {
+  ask(link, partition, requests).catch((error: unknown) => {
+    for (const { reject } of requests) reject(error);
   });
 }
 
 async function ask(
   link: RedisLink,
   partition: number,
-  questions: readonly Question[],
+  requests: readonly QueuedValidation[],
 ): Promise<void> {
   // A corrupt record stops the script for all. So does a key that a moving slot lacks, also that of
   // a made-up token. Asked one by one, each hurts only itself.
   function splitAtError(code: string): Promise<Reply> | undefined {
     const mayBeOfOne = code === "TRYAGAIN" || !isRefusal(code);
-    return questions.length > 1 && mayBeOfOne ? Promise.resolve(null) : undefined;
+    return requests.length > 1 && mayBeOfOne ? Promise.resolve(null) : undefined;
   }
-  const call = toCall(link, partition, questions);
+  const call = toCall(link, partition, requests);
   const traces: CallTrace[] = [];
-  for (const question of questions) traces.push(...question.traces);
+  for (const request of requests) traces.push(...request.traces);
   const reply = await withTraces(traces, () =>
     link.run("validate_session", call, (code) =>
       code === "MISCONF" ? link.send("validate_readonly", call, splitAtError) : splitAtError(code),
     ),
   );
-  if (reply === null && questions.length > 1) {
-    for (const question of questions) send(link, partition, [question]);
+  if (reply === null && requests.length > 1) {
+    for (const request of requests) send(link, partition, [request]);
   } else {
-    tell(questions, new ReplyList(reply));
+    resolveAll(requests, new ReplyList(reply));
   }
 }
 
-function tell(questions: readonly Question[], replies: ReplyList): void {
-  questions.forEach(({ command, resolve, reject }, index) => {
+function resolveAll(requests: readonly QueuedValidation[], replies: ReplyList): void {
+  requests.forEach(({ command, resolve, reject }, index) => {
     try {
       resolve(decodeAnswer(command.sessionId, replies.bytes(index)));
     } catch (error) {
@@ -101,22 +101,26 @@ function tell(questions: readonly Question[], replies: ReplyList): void {
   });
 }
 
-function toCall(link: RedisLink, partition: number, questions: readonly Question[]): LinkCall {
+function toCall(
+  link: RedisLink,
+  partition: number,
+  requests: readonly QueuedValidation[],
+): LinkCall {
   const keys = [link.keys.head(partition)];
   let packed = "";
   let options: Record<number, object> | undefined;
-  for (const { command } of questions) {
+  for (const { command } of requests) {
     const own = toOptions(partition, command);
     if (own !== undefined) (options ??= {})[keys.length] = own;
     keys.push(link.keys.session(partition, command.sessionId));
     packed += digestOf(command) + link.keys.tenant(command.tenantId) + (command.touch ? "1" : "0");
   }
   const args = [packed, options === undefined ? "" : JSON.stringify(options)];
-  const weight = questions.length;
+  const weight = requests.length;
   return { partition, attempt: "validate a token", weight, isShared: weight > 1, keys, args };
 }
 
-/** Returns 64 characters, also where no token is presented: fewer would shift the questions of others. */
+/** Returns 64 characters, also where no token is presented: fewer would shift the requests of others. */
 function digestOf({ tokenDigest }: ValidateCommand): string {
   return tokenDigest.length === DIGEST_CHARS ? tokenDigest : NO_TOKEN;
 }

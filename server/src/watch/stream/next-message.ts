@@ -12,7 +12,7 @@ import {
   type PartitionCursor,
   type RingView,
   type StreamState,
-  toldPosition,
+  announcedPosition,
 } from "./stream-state.js";
 
 /*
@@ -47,7 +47,7 @@ export interface TailView {
  * The next step of a stream.
  *
  * - `say`: write this message.
- * - `wait`: there is nothing to say before `untilMs`, unless there is news.
+ * - `wait`: there is nothing to say before `untilMs`, unless there are new events.
  *
  * `changes` are the cursors that moved on the way, in either case.
  */
@@ -76,18 +76,18 @@ export function nextMessage(
     case "closed":
       return { kind: "wait", untilMs: Infinity, changes: NO_CHANGES };
     case "opening":
-      return say({ kind: "opened", position: toldPosition(state.cursors) });
+      return send({ kind: "opened", position: announcedPosition(state.cursors) });
     case "ready": {
       const message =
         goaway(state) ??
         reset(state.cursors) ??
         (nowMs < state.progressAtMs ? undefined : progress(state.cursors));
-      return message === undefined ? newsOf(state, tails, nowMs) : say(message);
+      return message === undefined ? nextEvents(state, tails, nowMs) : send(message);
     }
   }
 }
 
-function say(message: StreamMessage): NextStep {
+function send(message: StreamMessage): NextStep {
   return { kind: "say", message, changes: NO_CHANGES };
 }
 
@@ -118,7 +118,7 @@ function progress(cursors: readonly PartitionCursor[]): StreamMessage {
 }
 
 /** Looks at one partition after another, until the message is full. */
-function newsOf(state: StreamState, tails: readonly TailView[], nowMs: number): NextStep {
+function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: number): NextStep {
   const changes: CursorChange[] = [];
   const parts: BatchPart[] = [];
   let events = 0;
@@ -129,7 +129,7 @@ function newsOf(state: StreamState, tails: readonly TailView[], nowMs: number): 
     const cursor = state.cursors[partition];
     const tail = tails[partition];
     if (cursor === undefined || tail === undefined || isAtRest(cursor, tail)) continue;
-    const look = lookAt(cursor, tail, { filter: state.filter, nowMs });
+    const look = scanPartition(cursor, tail, { filter: state.filter, nowMs });
     if (look.cursor !== cursor) {
       changes.push({ partition, cursor: look.cursor });
     }
@@ -184,27 +184,35 @@ function isAtRest(cursor: PartitionCursor, { ring }: TailView): boolean {
 }
 
 /** A partition as it was found: with events for the client, or with an instant to read it at. */
-interface Look {
+interface PartitionScan {
   readonly cursor: PartitionCursor;
   readonly batch?: BatchPart;
   readonly readAtMs?: number;
 }
 
-interface LookEnvironment {
+interface ScanEnvironment {
   readonly filter: TenantFilter;
   readonly nowMs: number;
 }
 
-function lookAt(cursor: PartitionCursor, tail: TailView, environment: LookEnvironment): Look {
+function scanPartition(
+  cursor: PartitionCursor,
+  tail: TailView,
+  environment: ScanEnvironment,
+): PartitionScan {
   if (cursor.kind !== "absent") {
-    return cursor.kind === "following" ? lookOn(cursor, tail, environment) : { cursor };
+    return cursor.kind === "following" ? continueScan(cursor, tail, environment) : { cursor };
   }
   const joined = joinTail(cursor, tail.ring, environment.nowMs);
-  return joined.kind === "following" ? lookOn(joined, tail, environment) : { cursor: joined };
+  return joined.kind === "following" ? continueScan(joined, tail, environment) : { cursor: joined };
 }
 
 /** Goes on past what the filter takes out. */
-function lookOn(cursor: FollowingCursor, tail: TailView, { filter, nowMs }: LookEnvironment): Look {
+function continueScan(
+  cursor: FollowingCursor,
+  tail: TailView,
+  { filter, nowMs }: ScanEnvironment,
+): PartitionScan {
   const { announced, readAfterMs } = cursor;
   let at = cursor;
   for (;;) {

@@ -99,7 +99,7 @@ export interface StreamState {
   departure: Departure;
   /** The instant from which Progress is due. */
   progressAtMs: number;
-  /** The partition that is looked at first for news. */
+  /** The partition that is looked at first for new events. */
   turn: number;
 }
 
@@ -139,7 +139,7 @@ export function createStreamState(start: {
 }
 
 /** Lists the places that the client has been told, for each partition it follows. */
-export function toldPosition(cursors: readonly PartitionCursor[]): readonly Revision[] {
+export function announcedPosition(cursors: readonly PartitionCursor[]): readonly Revision[] {
   return cursors.flatMap((cursor) => {
     switch (cursor.kind) {
       case "absent":
@@ -226,19 +226,19 @@ export function finishWriting(state: StreamState, nowMs: number): void {
       return;
     case "batch":
       for (const { through } of message.parts) {
-        tell(state, through);
+        markAnnounced(state, through);
         state.turn = (through.partition + 1) % PARTITION_COUNT;
       }
       return;
     case "progress":
       for (const { through } of message.ranges) {
-        tell(state, through);
+        markAnnounced(state, through);
       }
       putOffProgress(state, nowMs);
       return;
     case "reset":
       for (const at of message.at) {
-        tell(state, at);
+        markAnnounced(state, at);
       }
       return;
     case "goaway":
@@ -297,7 +297,7 @@ function putOffProgress(state: StreamState, nowMs: number): void {
 }
 
 /** The client has been told everything up to `through`, and nothing after it was looked at. */
-function tell(state: StreamState, through: Revision): void {
+function markAnnounced(state: StreamState, through: Revision): void {
   const cursor = state.cursors[through.partition];
   state.cursors[through.partition] =
     cursor?.kind === "reading"

@@ -21,7 +21,7 @@ import {
   joinAtStart,
   startWriting,
   type StreamState,
-  toldPosition,
+  announcedPosition,
 } from "./stream-state.js";
 import type { WatchSink } from "./watch-sink.js";
 import type { CloseCause, WatcherIdentity, WatcherState, WatchStart } from "./watcher-state.js";
@@ -108,7 +108,7 @@ export class Watcher {
 
   /** The places that the client has been told, for each partition it follows. */
   get position(): readonly Revision[] {
-    return toldPosition(this.#state.cursors);
+    return announcedPosition(this.#state.cursors);
   }
 
   /**

@@ -17,7 +17,7 @@ export interface RingEntry {
  * - `current`: it is the head.
  * - `after`: it is ahead of the head.
  */
-type RingPlace = "before" | "inside" | "current" | "after";
+type RingPosition = "before" | "inside" | "current" | "after";
 
 /**
  * The newest events of one partition, all of one generation and without a hole.
@@ -75,7 +75,7 @@ export class EventRing {
   }
 
   /** Finds the place of `revision`. */
-  locate(revision: Revision): RingPlace {
+  locate(revision: Revision): RingPosition {
     const order = compareRevisions(revision, this.#head);
     if (order >= 0) {
       return order === 0 ? "current" : "after";

@@ -28,9 +28,9 @@ export class FrameCache {
 
   #find(request: FrameRequest, through: Revision, make: () => EventFrame): EventFrame {
     const key = [
-      placeKey(request.announced),
-      placeKey(request.scanned),
-      placeKey(through),
+      revisionKey(request.announced),
+      revisionKey(request.scanned),
+      revisionKey(through),
       request.filter.key,
     ].join(" ");
     const known = this.#frames.get(key);
@@ -49,6 +49,6 @@ export class FrameCache {
   }
 }
 
-function placeKey({ generation, sequence }: Revision): string {
+function revisionKey({ generation, sequence }: Revision): string {
   return `${generation}-${sequence}`;
 }

@@ -18,7 +18,7 @@ import type { PullResult, RevocationLog } from "../../store/revocation-log.js";
  */
 
 /**
- * The greatest age of the news of the mode with which an answer may be kept, in ms: five
+ * The greatest age of new events of the mode with which an answer may be kept, in ms: five
  * pulls at the usual interval. Less would forbid caching at every pause of the process;
  * more is added to the time that a new mode takes to hold everywhere.
  */
@@ -88,7 +88,7 @@ export class IncidentBoard {
   /** Wraps the log, so that this board hears of every pull first. */
   observe(log: RevocationLog): RevocationLog {
     return {
-      onNudge: (listener) => log.onNudge(listener),
+      onNotification: (listener) => log.onNotification(listener),
       pull: async (partition, ...rest) =>
         await this.#hear(partition, () => log.pull(partition, ...rest)),
       pullHistory: async (partition, ...rest) =>

@@ -14,15 +14,15 @@ import {
 import { EventRing, type RingEntry } from "./event-ring.js";
 import { FrameCache } from "./frame-cache.js";
 import { LogReader } from "./log-reader.js";
-import { Puller, type PullNews } from "./puller.js";
+import { Puller, type PullUpdate } from "./puller.js";
 import type { ResetReason, WatchCodec } from "./watch-codec.js";
 import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-options.js";
 
 /*
  * Follows the log of one partition and keeps its newest events.
  *
- * Reading is the only thing that proves anything: a nudge may be lost and says
- * nothing about what came before it. So everything that wants news asks for a
+ * Reading is the only thing that proves anything: a notification may be lost and says
+ * nothing about what came before it. So everything that wants an update asks for a
  * pull; `pull-queue.ts` has the rules of that.
  *
  * The ring holds one generation. Whenever the history changes, or the log was
@@ -39,8 +39,8 @@ interface TailEnvironment {
   readonly codec: WatchCodec;
   readonly options: WatchOptions;
   readonly counters: TailCounters;
-  /** Called when the partition has news. */
-  readonly onNews: () => void;
+  /** Called when the partition has new events. */
+  readonly onUpdate: () => void;
 }
 
 /** The counts of all tails of a replica, for tests and statistics. */
@@ -168,7 +168,7 @@ export class PartitionTail {
     });
   }
 
-  #ingest(result: PullResult): PullNews {
+  #ingest(result: PullResult): PullUpdate {
     if (result.verdict === "behind") {
       throw new StoreBehindError(
         `Cannot follow partition ${this.partition}: the log is behind what was read before`,
@@ -179,7 +179,7 @@ export class PartitionTail {
     this.#logHead = result.head;
     this.#pulledAtMs = this.#environment.clock.monotonicMs();
     if (before === undefined || compareRevisions(before, ring.head) !== 0) {
-      this.#environment.onNews();
+      this.#environment.onUpdate();
     }
     return { head: result.head, hasMore: compareRevisions(ring.head, result.head) < 0 };
   }

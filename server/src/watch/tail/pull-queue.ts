@@ -8,7 +8,7 @@
  *    starts after it asked. The answer under way may have been read before that, and a Sync that
  *    took it would renew a lease with it (I4).
  * 3. Pulls that only callers ask for start at least a spacing apart, so a thousand clients cost
- *    the store what one does. Whoever wants news has its pull at once, and callers share it.
+ *    the store what one does. Whoever wants an update has its pull at once, and callers share it.
  * 4. After a pull that failed nobody has the next at once: a store that fails at once must not be
  *    asked at once. Callers wait for the spacing, news for the timer of the hub.
  * 5. A pull that was given up answers nobody, however late its answer comes.
@@ -32,7 +32,7 @@ interface Started {
  * - `idle`: no pull is under way, and none is wanted.
  * - `spacing`: callers wait, and the pull that answers them starts at `startsAtMs`.
  * - `pulling`: a pull is under way. The next one has callers if `isCalled`, and starts at once
- *   if `isNewsWanted`.
+ *   if `isUpdateWanted`.
  * - `stopped`: there are no more pulls.
  */
 export type PullQueue =
@@ -45,7 +45,7 @@ type Pulling = Started & {
   readonly kind: "pulling";
   readonly startedAtMs: number;
   readonly isCalled: boolean;
-  readonly isNewsWanted: boolean;
+  readonly isUpdateWanted: boolean;
 };
 
 /**
@@ -98,7 +98,7 @@ export function nextQueue(queue: PullQueue, event: PullQueueEvent, timing: PullT
   switch (event.kind) {
     case "news":
       return queue.kind === "pulling"
-        ? { ...queue, isNewsWanted: true }
+        ? { ...queue, isUpdateWanted: true }
         : start(queue, queue.kind === "spacing", timing);
     case "call":
       return afterCall(queue, timing);
@@ -133,7 +133,7 @@ function afterCall(queue: Running, timing: PullTiming): PullQueue {
 }
 
 function afterAnswer(queue: Pulling, hasMore: boolean, timing: PullTiming): PullQueue {
-  return queue.isNewsWanted || hasMore
+  return queue.isUpdateWanted || hasMore
     ? start(queue, queue.isCalled, timing)
     : afterPull(queue, timing);
 }
@@ -163,6 +163,6 @@ function start(
     lastCalledAtMs: isCalled ? nowMs : lastCalledAtMs,
     startedAtMs: nowMs,
     isCalled: false,
-    isNewsWanted: false,
+    isUpdateWanted: false,
   };
 }

@@ -13,8 +13,8 @@ import {
   pullUnderWay,
 } from "./pull-queue.js";
 
-/** The news that one pull brought. */
-export interface PullNews {
+/** The update that one pull brought. */
+export interface PullUpdate {
   /** The head of the log. */
   readonly head: Revision;
   /** True if the log goes on after what this pull brought. */
@@ -30,7 +30,7 @@ interface PullerEnvironment {
   /** Reads the log from where the last pull ended. */
   readonly pull: () => Promise<PullResult>;
   /** Takes in an answer. If it throws, the pull counts as failed. */
-  readonly ingest: (result: PullResult) => PullNews;
+  readonly ingest: (result: PullResult) => PullUpdate;
 }
 
 interface Waiter {
@@ -123,7 +123,7 @@ export class Puller {
     if (pull !== pullUnderWay(this.#queue)) {
       return;
     }
-    let news: PullNews;
+    let news: PullUpdate;
     try {
       news = this.#environment.ingest(result);
     } catch (error) {

@@ -11,13 +11,13 @@ import type { WatchOptions } from "./watch-options.js";
  * the log is followed once, each event is encoded once, and each frame is put
  * together once.
  *
- * Three things start a pull: a nudge from the store, which makes revocations
+ * Three things start a pull: a notification from the store, which makes revocations
  * arrive within milliseconds and may be lost without harm; a timer, which
- * bounds how late they are if every nudge is lost; and a Sync, which needs to
+ * bounds how late they are if every notification is lost; and a Sync, which needs to
  * know the head as it is now. The timer pulls all partitions in one turn of the
  * event loop, so that a pipelining store sends one write.
  *
- * Watchers are told of news at once. `stream/stream-pacer.ts` decides when each of them writes.
+ * Watchers are told of new events at once. `stream/stream-pacer.ts` decides when each of them writes.
  */
 
 /** The parts that a hub works with. */
@@ -28,7 +28,7 @@ interface RevocationHubEnvironment {
   readonly options: WatchOptions;
 }
 
-/** Follows all partitions and tells watchers when there is news. */
+/** Follows all partitions and tells watchers when there are new events. */
 export class RevocationHub {
   readonly tails: readonly PartitionTail[];
   readonly counters: TailCounters = {
@@ -46,7 +46,7 @@ export class RevocationHub {
 
   constructor(environment: RevocationHubEnvironment) {
     this.#environment = environment;
-    const tail = { ...environment, counters: this.counters, onNews: this.#publish.bind(this) };
+    const tail = { ...environment, counters: this.counters, onUpdate: this.#publish.bind(this) };
     this.tails = Array.from(
       { length: PARTITION_COUNT },
       (_, partition) => new PartitionTail(partition, tail),
@@ -58,7 +58,7 @@ export class RevocationHub {
     if (this.#unsubscribe !== undefined) {
       return;
     }
-    this.#unsubscribe = this.#environment.log.onNudge((partition) => {
+    this.#unsubscribe = this.#environment.log.onNotification((partition) => {
       this.tails[partition]?.request();
     });
     this.#pullAll();

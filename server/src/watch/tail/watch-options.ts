@@ -10,8 +10,8 @@ export interface WatchOptions {
    */
   readonly ringCapacity: number;
   /**
-   * The interval at which every partition is pulled without a nudge, in ms. It is
-   * the latency where all nudges are lost.
+   * The interval at which every partition is pulled without a notification, in ms. It is
+   * the latency where all notifications are lost.
    *
    * @default 100
    */

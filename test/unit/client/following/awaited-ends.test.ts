@@ -63,7 +63,7 @@ describe("the ends of sessions", () => {
         questions += 1;
         return Promise.reject(failed("overloaded", 1_000));
       },
-      tell: () => undefined,
+      notify: () => undefined,
     });
     ends.start();
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };

@@ -3,7 +3,7 @@ import type { Instant } from "#client/base/instant.js";
 import type { Revision, RevisionRange } from "#client/base/revision.js";
 import type { Session, ValidationReply } from "#client/base/session.js";
 import { ValidationCache, type CacheLimits } from "#client/cache/validation-cache.js";
-import type { Question } from "#client/cache/verdict.js";
+import type { PendingValidation } from "#client/cache/verdict.js";
 
 /** The bound L that the fixtures grant, in ms. */
 export const L_MS = 3_000;
@@ -155,7 +155,7 @@ export function push(
 export function warm(
   cache: ValidationCache,
   given: { readonly now?: Instant; readonly reply?: ValidationReply } = {},
-): Question {
+): PendingValidation {
   const now = given.now ?? at(0);
   const question = cache.ask(SESSION_ID, now);
   cache.fill(question, { digest: DIGEST, reply: given.reply ?? reply() }, now);

@@ -1,11 +1,11 @@
 import type { BindingMode } from "#client/base/session.js";
 import type { Facts } from "#client/cache/entry-table.js";
-import { checkConditions, type AskedConditions } from "#client/validating/conditions.js";
+import { checkConditions, type ResolvedConditions } from "#client/validating/conditions.js";
 import { describe, expect, it } from "vitest";
 
 import { rev, session } from "../support/fixtures.js";
 
-const NOTHING: AskedConditions = {
+const NOTHING: ResolvedConditions = {
   audienceClientIds: [],
   binding: undefined,
   minAal: 0,
@@ -26,7 +26,7 @@ function facts(overrides: Partial<Facts> = {}): Facts {
   };
 }
 
-function verdict(asked: Partial<AskedConditions>, given = facts(), ageMs = 0): string {
+function verdict(asked: Partial<ResolvedConditions>, given = facts(), ageMs = 0): string {
   const result = checkConditions(given, { ...NOTHING, ...asked }, ageMs);
   return result.kind === "met" ? "met" : result.outcome;
 }
@@ -49,7 +49,7 @@ describe("conditions", () => {
         ...chosen.map(({ part, digit }) =>
           digit === 0 ? {} : digit === 1 ? part.met : part.unmet,
         ),
-      ) as Partial<AskedConditions>;
+      ) as Partial<ResolvedConditions>;
       const isMet = chosen.every(({ digit }) => digit !== 2);
 
       expect(verdict(asked) === "met").toBe(isMet);

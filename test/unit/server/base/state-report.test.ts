@@ -1,11 +1,11 @@
-import { StateReport, type ToldState } from "#server/base/state-report.js";
+import { StateReport, type ReportedState } from "#server/base/state-report.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../fixtures/manual-clock.js";
 
 describe("a state that is told", () => {
   let clock: ManualClock;
-  let told: ToldState[];
+  let told: ReportedState[];
   let report: StateReport;
 
   beforeEach(() => {

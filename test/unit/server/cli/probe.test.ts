@@ -1,6 +1,6 @@
+import { GrantedBound } from "#server/cli/probe/granted-bound.js";
 import { subjectsOf } from "#server/cli/probe/issuer.js";
 import { judgeRound, measure } from "#server/cli/probe/round.js";
-import { ToldBound } from "#server/cli/probe/told-bound.js";
 import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
 import { describe, expect, it } from "vitest";
 
@@ -46,23 +46,23 @@ describe("the result of a round", () => {
 
 describe("the bound that the authority tells", () => {
   it("holds at once where it is higher, and once no older lease is left where it is lower", () => {
-    const told = new ToldBound();
+    const told = new GrantedBound();
 
-    expect(told.tell(3_000, 0)).toBe(3_000);
-    expect(told.tell(10_000, 1_000)).toBe(10_000);
-    expect(told.tell(1_000, 2_000)).toBe(10_000);
-    expect(told.tell(1_000, 12_500)).toBe(10_000);
-    expect(told.tell(1_000, 12_501)).toBe(1_000);
-    expect(told.tell(1_000, 12_600)).toBe(1_000);
+    expect(told.record(3_000, 0)).toBe(3_000);
+    expect(told.record(10_000, 1_000)).toBe(10_000);
+    expect(told.record(1_000, 2_000)).toBe(10_000);
+    expect(told.record(1_000, 12_500)).toBe(10_000);
+    expect(told.record(1_000, 12_501)).toBe(1_000);
+    expect(told.record(1_000, 12_600)).toBe(1_000);
   });
 
   it("waits again where it was higher in between", () => {
-    const told = new ToldBound();
-    told.tell(3_000, 0);
-    told.tell(1_000, 1_000);
-    told.tell(3_000, 2_000);
+    const told = new GrantedBound();
+    told.record(3_000, 0);
+    told.record(1_000, 1_000);
+    told.record(3_000, 2_000);
 
-    expect(told.tell(1_000, 5_000)).toBe(3_000);
+    expect(told.record(1_000, 5_000)).toBe(3_000);
   });
 });
 

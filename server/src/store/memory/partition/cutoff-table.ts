@@ -68,9 +68,9 @@ export class CutoffTable {
   }
 
   /** Puts a cutoff in force, unless a stronger one of the same scope and kind is. */
-  raise(scope: CutoffScope, cutoff: Omit<Cutoff, "canSpare">): void {
+  raise(scope: CutoffScope, cutoff: Omit<Cutoff, "canExempt">): void {
     const field = fieldOf(scope, cutoff.createdBeforeMs !== undefined);
-    const added = { ...cutoff, canSpare: scope.kind === "subject" };
+    const added = { ...cutoff, canExempt: scope.kind === "subject" };
     this.#cutoffs.set(field, strongerCutoff(this.#cutoffs.get(field), added));
     if (scope.kind === "client") {
       const fields = this.#clientFields.get(scope.tenantKey) ?? new Set();

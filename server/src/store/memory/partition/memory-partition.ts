@@ -10,6 +10,8 @@ import { MemoryArchive } from "../trail/memory-archive.js";
 import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "../trail/memory-audit.js";
 import { CutoffTable } from "./cutoff-table.js";
 import type { HeldIncident } from "./held-incident.js";
+import { IdempotencyRecords } from "./idempotency-records.js";
+import { ImportMappings } from "./import-mappings.js";
 import { MemoryLog, type NewEvent } from "./memory-log.js";
 import {
   type MemoryRecord,
@@ -20,10 +22,8 @@ import {
 } from "./memory-record.js";
 import { MemoryStatistics } from "./memory-statistics.js";
 import { ReapQueue } from "./reap-queue.js";
-import { RequestBook } from "./request-book.js";
 import { SubjectIndex } from "./subject-index.js";
 import { TenantCounts } from "./tenant-counts.js";
-import { TicketBook } from "./ticket-book.js";
 
 /** The options of one partition. */
 interface PartitionOptions {
@@ -65,9 +65,9 @@ export class MemoryPartition {
   readonly partition: number;
   readonly log: MemoryLog;
   readonly audit: MemoryAudit;
-  readonly requests: RequestBook;
+  readonly requests: IdempotencyRecords;
   readonly cutoffs = new CutoffTable();
-  readonly tickets = new TicketBook();
+  readonly importMappings = new ImportMappings();
   readonly records = new Map<string, MemoryRecord>();
   readonly queue = new ReapQueue();
   readonly counts = new TenantCounts();
@@ -90,7 +90,7 @@ export class MemoryPartition {
     const { partition, clock } = options;
     this.partition = partition;
     this.leaseMaxMs = options.leaseMaxMs;
-    this.requests = new RequestBook(options.requestsMax);
+    this.requests = new IdempotencyRecords(options.requestsMax);
     this.#clock = clock;
     this.#onAppend = options.onAppend;
     const generation = Math.floor(clock.wallMs() * 1_000);

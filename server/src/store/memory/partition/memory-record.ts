@@ -35,17 +35,17 @@ export interface MemoryRecord {
   updatedAtMs: number;
   version: number;
   recordedUses: number;
-  /** The head when it was created, or the revision of the event that spared it last. */
+  /** The head when it was created, or the revision of the event that exempted it last. */
   issued: Revision;
   readonly issuedFirst: Revision;
   tokens: TokenSlots;
   /** The revision of the last rotation that was not PERIODIC, or of the creation before it. */
   tokenFamily: Revision;
   recoveryDigest: string | undefined;
-  /** The first of the line of recovered sessions that this one goes on, where it does. */
-  lineId: string | undefined;
+  /** The first of the chain of recovered sessions that this one goes on, where it does. */
+  chainId: string | undefined;
   /** On that first one: the newest of the line. */
-  heirId: string | undefined;
+  latestRecoveredId: string | undefined;
   /** The last PERIODIC rotation, for whoever presents the token it left in grace. */
   handOut: HandOut | undefined;
   ended: RecordedEnd | undefined;

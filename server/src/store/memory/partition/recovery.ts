@@ -41,8 +41,12 @@ export function findRecoverable(
   if (isRecoverable(record, verdict, nowMs)) {
     return record;
   }
-  const heir = findHeir(partition, record);
-  if (heir === record || isRevoked(partition, heir, nowMs) || !isReuse(verdict.end.atMs, nowMs)) {
+  const latest = findLatestRecovered(partition, record);
+  if (
+    latest === record ||
+    isRevoked(partition, latest, nowMs) ||
+    !isReuse(verdict.end.atMs, nowMs)
+  ) {
     return refuse(verdict.outcome, verdict.end);
   }
   const end = {
@@ -50,7 +54,7 @@ export function findRecoverable(
     atMs: nowMs,
   };
   const { eventId, audit } = command;
-  return { ...refuse("revoked", end), revision: partition.revoke(heir, { end, eventId, audit }) };
+  return { ...refuse("revoked", end), revision: partition.revoke(latest, { end, eventId, audit }) };
 }
 
 function refuse(outcome: ValidationOutcome, end?: SessionEnd): Unrecoverable {
@@ -71,14 +75,14 @@ export function isRevoked(
  * Gives a new session what it keeps of the one that it recovers. A recovery proves nothing, so
  * nothing becomes younger by it, and no cutoff misses it.
  */
-export function inherit(heir: MemoryRecord, recovered: MemoryRecord): MemoryRecord {
+export function inherit(latest: MemoryRecord, recovered: MemoryRecord): MemoryRecord {
   return {
-    ...heir,
+    ...latest,
     createdAtMs: recovered.createdAtMs,
     issued: recovered.issued,
     issuedFirst: recovered.issuedFirst,
-    absoluteDeadlineMs: Math.min(heir.absoluteDeadlineMs, recovered.absoluteDeadlineMs),
-    checked: { ...heir.checked, authenticatedAtMs: recovered.checked.authenticatedAtMs },
+    absoluteDeadlineMs: Math.min(latest.absoluteDeadlineMs, recovered.absoluteDeadlineMs),
+    checked: { ...latest.checked, authenticatedAtMs: recovered.checked.authenticatedAtMs },
   };
 }
 
@@ -86,39 +90,42 @@ export function inherit(heir: MemoryRecord, recovered: MemoryRecord): MemoryReco
 export function handOver(
   partition: MemoryPartition,
   record: MemoryRecord,
-  heir: MemoryRecord,
+  latest: MemoryRecord,
 ): void {
-  const first = partition.records.get(record.lineId ?? "") ?? record;
-  first.heirId = heir.sessionId;
-  heir.lineId = first.sessionId;
+  const first = partition.records.get(record.chainId ?? "") ?? record;
+  first.latestRecoveredId = latest.sessionId;
+  latest.chainId = first.sessionId;
   partition.reindex(record, RECOVERED_FROM);
 }
 
-/** Finds the session that goes on for one that was recovered. Any other one is its own heir. */
-export function findHeir(partition: MemoryPartition, record: MemoryRecord): MemoryRecord {
-  return partition.records.get(heirIdOf(partition, record)) ?? record;
+/** Finds the session that goes on for one that was recovered. Any other session is returned as is. */
+export function findLatestRecovered(
+  partition: MemoryPartition,
+  record: MemoryRecord,
+): MemoryRecord {
+  return partition.records.get(latestRecoveredIdOf(partition, record)) ?? record;
 }
 
-/** Returns the id of that heir, also where its record is gone. */
-export function heirIdOf({ records }: MemoryPartition, record: MemoryRecord): string {
-  const { heirId } = records.get(record.lineId ?? "") ?? record;
-  return heirId ?? record.sessionId;
+/** Returns the id of the latest recovered session, also where its record is gone. */
+export function latestRecoveredIdOf({ records }: MemoryPartition, record: MemoryRecord): string {
+  const { latestRecoveredId } = records.get(record.chainId ?? "") ?? record;
+  return latestRecoveredId ?? record.sessionId;
 }
 
 /**
- * Computes the instant at which to look again at a session that is kept for its heir; undefined
- * where it has none, or that one's retention is over too.
+ * Computes the instant at which to look again at a session that is kept for its latest recovered
+ * session; undefined where it has none, or that one's retention is over too.
  */
-export function keptForHeirMs(
+export function retainedForChainMs(
   partition: MemoryPartition,
   record: MemoryRecord,
   nowMs: number,
 ): number | undefined {
-  const heir = findHeir(partition, record);
-  if (heir === record) {
+  const latest = findLatestRecovered(partition, record);
+  if (latest === record) {
     return undefined;
   }
-  const verdict = partition.judge(heir, nowMs);
-  const atMs = verdict.kind === "live" ? nextDeadlineMs(heir) : retainedUntilMs(heir, verdict);
+  const verdict = partition.judge(latest, nowMs);
+  const atMs = verdict.kind === "live" ? nextDeadlineMs(latest) : retainedUntilMs(latest, verdict);
   return atMs > nowMs ? atMs : undefined;
 }

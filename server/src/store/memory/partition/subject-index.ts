@@ -42,13 +42,13 @@ export class SubjectIndex {
 
   /** Adds an id. */
   add(session: Indexed): void {
-    const entry = placeOf(session);
+    const entry = listCursorOf(session);
     this.#entries.splice(this.#indexFrom(entry), 0, entry);
   }
 
   /** Removes an id; one that is not there is ignored. */
   remove(session: Indexed): void {
-    const entry = placeOf(session);
+    const entry = listCursorOf(session);
     const index = this.#indexFrom(entry);
     if (this.#entries[index]?.sessionId === entry.sessionId) {
       this.#entries.splice(index, 1);
@@ -85,7 +85,7 @@ export class SubjectIndex {
   }
 }
 
-function placeOf({ sessionId, createdAtMs, indexedFrom }: Indexed): ListCursor {
+function listCursorOf({ sessionId, createdAtMs, indexedFrom }: Indexed): ListCursor {
   return { sessionId, createdAtMs: indexedFrom + createdAtMs };
 }
 

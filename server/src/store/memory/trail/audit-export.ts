@@ -2,7 +2,7 @@ import {
   type AuditEntry,
   type ExportBatch,
   type ExportStep,
-  numberOfPlace,
+  encodeOffset,
 } from "../../audit-trail.js";
 
 /** The export of one stream: how far it was written out, what was missed, and who has it. */
@@ -20,7 +20,7 @@ export class AuditExport {
 
   /** Notes an entry that goes. */
   forget({ place }: AuditEntry): void {
-    if (this.#exported !== undefined && numberOfPlace(place) > this.#exported) this.#missed += 1;
+    if (this.#exported !== undefined && encodeOffset(place) > this.#exported) this.#missed += 1;
   }
 
   /** Takes a step; `read` reads entries after a place, oldest first. */
@@ -29,7 +29,7 @@ export class AuditExport {
     nowMs: number,
     read: (after: number) => readonly AuditEntry[],
   ): ExportBatch | undefined {
-    const place = written?.place === undefined ? 0 : numberOfPlace(written.place);
+    const place = written?.place === undefined ? 0 : encodeOffset(written.place);
     this.#exported = Math.max(this.#exported ?? 0, place);
     this.#told = Math.max(this.#told, written?.missed ?? 0);
     if (this.#claim.exporter !== exporter && nowMs < this.#claim.untilMs) {

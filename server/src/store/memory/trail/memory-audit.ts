@@ -1,17 +1,17 @@
 import {
-  AUDIT_LOOK_MAX,
+  AUDIT_SCAN_MAX,
   AUDIT_READ_MAX,
   AUDIT_STREAMS,
   type AuditEntry,
   type AuditFilter,
   type AuditPage,
-  type AuditPlace,
+  type AuditOffset,
   type AuditQuery,
   type AuditStream,
   type ExportBatch,
   type ExportStep,
-  numberOfPlace,
-  placeOfNumber,
+  encodeOffset,
+  decodeOffset,
 } from "../../audit-trail.js";
 import type { AuditOrigin } from "../../commands/audit-origin.js";
 import type { AuditSize } from "../../store-measure.js";
@@ -51,8 +51,8 @@ export class MemoryAudit {
     const entries = this.#streams[stream];
     const newest = entries.at(-1)?.entry.place;
     const place = Math.max(
-      numberOfPlace({ atMs: Math.floor(nowMs), order: 0 }),
-      newest === undefined ? 0 : numberOfPlace(newest) + 1,
+      encodeOffset({ atMs: Math.floor(nowMs), order: 0 }),
+      newest === undefined ? 0 : encodeOffset(newest) + 1,
     );
     if (entries.length >= this.#limits.length) {
       const owner = this.#shares[stream].longest;
@@ -60,7 +60,7 @@ export class MemoryAudit {
       this.#remove(stream, position, 1);
       this.#displaced[stream] += 1;
     }
-    const added = { ...EMPTY, ...entry, place: placeOfNumber(place) };
+    const added = { ...EMPTY, ...entry, place: decodeOffset(place) };
     entries.push({ owner: ownerOf(added), entry: added });
     this.#shares[stream].count(added, 1);
   }
@@ -70,7 +70,7 @@ export class MemoryAudit {
     const entries = this.#streams[stream];
     const end = before === undefined ? entries.length : countBefore(entries, before);
     const since = countBefore(entries, { atMs: query.sinceMs ?? 0, order: 0 });
-    const look = Math.min(Math.max(query.look ?? AUDIT_LOOK_MAX, 1), AUDIT_LOOK_MAX);
+    const look = Math.min(Math.max(query.look ?? AUDIT_SCAN_MAX, 1), AUDIT_SCAN_MAX);
     const looked = entries
       .slice(Math.max(since, end - look), Math.max(since, end))
       .map(({ entry }) => entry)
@@ -91,7 +91,7 @@ export class MemoryAudit {
   export(step: ExportStep, nowMs: number): ExportBatch | undefined {
     const entries = this.#streams[step.stream];
     return this.#exports[step.stream].step(step, nowMs, (after) => {
-      const first = countBefore(entries, placeOfNumber(after + 1));
+      const first = countBefore(entries, decodeOffset(after + 1));
       return entries.slice(first, first + step.limit).map(({ entry }) => entry);
     });
   }
@@ -156,13 +156,13 @@ function matches(entry: AuditEntry, filter: AuditFilter | undefined): boolean {
 }
 
 /** Counts the entries before a place. */
-function countBefore(entries: readonly Held[], before: AuditPlace): number {
+function countBefore(entries: readonly Held[], before: AuditOffset): number {
   let low = 0;
   let high = entries.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     const place = entries[middle]?.entry.place;
-    if (place !== undefined && numberOfPlace(place) < numberOfPlace(before)) {
+    if (place !== undefined && encodeOffset(place) < encodeOffset(before)) {
       low = middle + 1;
     } else {
       high = middle;

@@ -9,7 +9,7 @@ import { type Finding, ok, refuse } from "./finding.js";
 /** The least that `audit_retention` can be set to. */
 const AUDIT_RETENTION_MS_MIN = 3_600_000;
 /** The number of places in one instant, as `lua/lib/trail.lua` has it. */
-const PLACES_PER_MS = 1_024;
+const OFFSETS_PER_MS = 1_024;
 /** The number of entries, or of owners, that are asked for at once. */
 const CHAIN_PAGE = 1_000;
 /** The pages of one stream whose chain is checked. */
@@ -53,7 +53,7 @@ async function isGone(
   key: string,
   { newest, nowMs }: { readonly newest: string | null; readonly nowMs: number },
 ): Promise<boolean> {
-  if (newest === null || nowMs - Number(newest) / PLACES_PER_MS >= AUDIT_RETENTION_MS_MIN) {
+  if (newest === null || nowMs - Number(newest) / OFFSETS_PER_MS >= AUDIT_RETENTION_MS_MIN) {
     return false;
   }
   return (await client.zcount(key, newest, newest)) === 0;

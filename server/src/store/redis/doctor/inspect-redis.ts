@@ -10,7 +10,7 @@ import { inspectTimeAhead } from "./time-ahead.js";
 
 /*
  * Looks at a Redis before sessions are trusted to it (S-36 to S-38), and only reads.
- * A question that Redis does not allow is a warning of its own: an unknown setting is
+ * A request that Redis does not allow is a warning of its own: an unknown setting is
  * not a right one.
  */
 
@@ -27,7 +27,7 @@ export class InspectionError extends Error {
   override readonly name = "InspectionError";
 }
 
-/** The time that one question of the doctor may take, in ms. */
+/** The time that one request of the doctor may take, in ms. */
 export const INSPECTION_TIMEOUT_MS = 5_000;
 
 /** Looks at a Redis and returns its findings, every check once for each node. */

@@ -9,7 +9,7 @@ const LISTPACK_VALUE_MIN = 1024;
 /** The pages of 1,000 keys of each node in which the doctor looks for keys that never expire. */
 const TTL_PAGES_MAX = 100;
 
-/** The keys that have a time to live: sessions, requests, tickets, statistics and the archive. */
+/** The keys that have a time to live: sessions, requests, mappings, statistics and the archive. */
 const EXPIRING = /^\{\w+\}:(?:[srpt]:|e\b)/;
 
 /** Judges the policy at full memory: an evicted revocation is forgotten. */

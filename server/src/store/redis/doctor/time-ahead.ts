@@ -5,7 +5,7 @@ import type { KeySpace } from "../link/keys.js";
 import { primariesOf, type ScriptClient } from "../link/scripts.js";
 import { type Finding, ok, warn } from "./finding.js";
 
-/** Below it the distance is that of the questions from each other. */
+/** Below it the distance is that of the requests from each other. */
 const AHEAD_WARN_MS = 500;
 
 /**

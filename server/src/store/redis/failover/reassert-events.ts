@@ -9,19 +9,19 @@ import { encodeRevision, ReplyList } from "../reply/reply.js";
 /** The events that one script looks at: each may end a session or 25, and others wait meanwhile. */
 const STEP = 10;
 
-/** The origin of what is said again, in the audit trail. */
+/** The origin of what is replayed, in the audit trail. */
 const ORIGIN = { method: "reassertion", caller: "coatcheck" };
 
 /** The parts of a link that saying again needs. */
 type Link = Pick<RedisLink, "auditArgument" | "keys" | "knowledge" | "logArguments" | "send">;
 
 /**
- * Says again what the present history of a partition lacks of what this replica remembers. Nothing
+ * Replays what the present history of a partition lacks of what this replica remembers. Nothing
  * else is asked of the partition before.
  *
  * A history that lacks an event of a generation lacks all that came after it there. So each
  * generation is searched from its end, up to the first event that is not missing. They are searched
- * one by one, because a part may have been said again already, and so be at the end of a later one.
+ * one by one, because a part may have been replayed already, and so be at the end of a later one.
  */
 export async function reassertEvents(link: Link, partition: number): Promise<Reassertion> {
   const { knowledge } = link;
@@ -41,10 +41,10 @@ export async function reassertEvents(link: Link, partition: number): Promise<Rea
     first = result.searched < part.length ? end : first + part.length;
   }
   const { generation, sequence } = knowledge.history(partition);
-  // The other line has found a later history, which may lack what was said here.
+  // The other connection has found a later history, which may lack what was said here.
   if (generation !== opened) return { lost: 0, said };
   const place = { partition, generation, sequence };
-  // Both lines may find the same loss, and it counts once.
+  // Both connections may find the same loss, and it counts once.
   const isCounted = knowledge.events.isHeldBy(place);
   knowledge.events.hold(place, moved, strays);
   return { lost: isCounted ? 0 : lost, said };

@@ -8,7 +8,7 @@ import { compareRevisions, type Revision } from "../../../session/revision.js";
  *
  * Redis answers before its own replicas have what it wrote, so the one that takes over after a
  * failover may lack the end of the log: revocations that were answered OK. Whoever remembers
- * them says them again.
+ * them replays them.
  */
 
 /** An event, and where to look for it. */
@@ -78,7 +78,7 @@ export class EventMemory {
     const nowMs = this.#clock.monotonicMs();
     const untilMs = nowMs + this.#keptMs - ageMs;
     if (untilMs <= nowMs || (ageMs > 0 && events.size >= this.#keptMax)) return false;
-    // Deleted first, so that the order stays that of the news.
+    // Deleted first, so that the order stays that of new events.
     events.delete(event.eventId);
     events.set(event.eventId, { event, place: event.revision, untilMs });
     for (const [eventId, oldest] of events) {
@@ -119,7 +119,7 @@ export class EventMemory {
     const memory = this.#of(place.partition);
     if (memory.strays === strays) memory.generation = place.generation;
     for (const { event, untilMs } of since) {
-      // One that was said again has happened again.
+      // One that was replayed has happened again.
       const againMs = memory.events.get(event.eventId)?.untilMs ?? untilMs;
       memory.events.set(event.eventId, { event, place, untilMs: Math.max(untilMs, againMs) });
     }

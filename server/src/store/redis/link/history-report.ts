@@ -14,7 +14,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   unfollowed: "No replica has followed the log until now: caches ask again for what they keep",
 };
 
-/** The number of events that a history had lost, and of those that had to be said again. */
+/** The number of events that a history had lost, and of those that had to be replayed. */
 export interface Reassertion {
   readonly lost: number;
   readonly said: number;
@@ -28,13 +28,13 @@ export class HistoryReport {
   readonly #partitions = new Map<string, Set<number>>();
   /** The sum since the start, and the part of it that the log was told. */
   #total: Reassertion = { lost: 0, said: 0 };
-  #told: Reassertion = this.#total;
+  #logged: Reassertion = this.#total;
 
   constructor(clock: Clock, log: Log) {
     this.#log = log;
     this.#clock = clock;
     this.#alarm = new Alarm(clock, () => {
-      this.#tell();
+      this.#logState();
     });
   }
 
@@ -52,22 +52,22 @@ export class HistoryReport {
     this.#alarm.set(this.#clock.monotonicMs() + GATHERING_MS);
   }
 
-  /** Tells what was lost, and said again, since the start. */
+  /** Tells what was lost, and replayed, since the start. */
   get reassertion(): Reassertion {
     return this.#total;
   }
 
-  #tell(): void {
+  #logState(): void {
     for (const [found, partitions] of this.#partitions) {
       const fields = { history: found, partitions: [...partitions].join(" ") };
       const level = found === "unfollowed" ? "info" : "warn";
       this.#log[level](fields, MEANINGS[found] ?? found);
     }
     this.#partitions.clear();
-    const lost = this.#total.lost - this.#told.lost;
+    const lost = this.#total.lost - this.#logged.lost;
     if (lost > 0) {
-      const said = this.#total.said - this.#told.said;
-      this.#told = this.#total;
+      const said = this.#total.said - this.#logged.said;
+      this.#logged = this.#total;
       this.#log.warn({ lost, said }, "Redis had lost the latest revocations: they were said again");
     }
   }

@@ -35,8 +35,8 @@ export interface KeySpace {
   index(partition: number, subject: string): string;
   /** Makes the digest that stands for a tenant. It needs no `this`, so it may be passed on. */
   readonly tenant: (tenantId: string) => string;
-  /** The Pub/Sub channel that tells which partition has news. */
-  readonly nudgeChannel: string;
+  /** The Pub/Sub channel that tells which partition has new events. */
+  readonly notificationChannel: string;
 }
 
 /**
@@ -64,7 +64,7 @@ export function createKeySpace(namespace: string): KeySpace {
     session: (partition, sessionId) => `${prefix(partition)}s:${sessionId}`,
     index: (partition, subject) => `${prefix(partition)}u:${subject}`,
     tenant: createTenantDigests(),
-    nudgeChannel: `${namespace}nudge`,
+    notificationChannel: `${namespace}nudge`,
   };
 }
 

@@ -1,6 +1,6 @@
 import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
-import { StateReport, type ToldState } from "../../../base/state-report.js";
+import { StateReport, type ReportedState } from "../../../base/state-report.js";
 import { meaningOf } from "./failure-reason.js";
 import { isRefusal } from "./redis-error.js";
 import type { ScriptName } from "./scripts.js";
@@ -9,11 +9,11 @@ import type { ScriptName } from "./scripts.js";
  * Tells the log what becomes of the way to Redis: one line with the reason for each change.
  *
  * Two things are known. A connection tells why it is down. And each partition is well on a
- * line once a pull of it was answered there: a pull writes, so a read-only replica or a full
+ * connection once a pull of it was answered there: a pull writes, so a read-only replica or a full
  * disk refuses it. Scripts that Redis refuses while pulls go on (a command that the user may
  * not run, no memory for new sessions) are remembered by their names until they run again.
  *
- * All lines lead to one Redis, so what one of them learns is the reason for all, and all is
+ * All connections lead to one Redis, so what one of them learns is the reason for all, and all is
  * well only where it is on each.
  */
 
@@ -36,8 +36,8 @@ const BREAKS = new Set(["ECONNRESET", "EPIPE"]);
 export class LinkState {
   readonly #report: StateReport;
   readonly #partitions: number;
-  readonly #lines: LineState[] = [];
-  /** The reason for which a line has no connection; undefined while each has one. */
+  readonly #connections: ConnectionState[] = [];
+  /** The reason for which a connection is down; undefined while all are up. */
   #downBy: string | undefined = "CLOSED";
   /** The last reason that a connection told. */
   #cause = "CLOSED";
@@ -47,15 +47,15 @@ export class LinkState {
     this.#clock = clock;
     this.#partitions = partitions;
     this.#report = new StateReport(clock, (state) => {
-      tell(log, state);
+      logState(log, state);
     });
   }
 
-  /** Adds a line. It is down, and nothing has been read on it. */
-  addLine(): LineState {
-    const line = new LineState(this, this.#partitions);
-    this.#lines.push(line);
-    return line;
+  /** Adds a connection. It is down, and nothing has been read on it. */
+  addConnection(): ConnectionState {
+    const connection = new ConnectionState(this, this.#partitions);
+    this.#connections.push(connection);
+    return connection;
   }
 
   /** Tells nothing from now on: the store ends its connections itself. */
@@ -75,17 +75,17 @@ export class LinkState {
     }
   }
 
-  /** Notes that a line went down, and returns the instant. */
-  lineDown(): number {
+  /** Notes that a connection went down, and returns the instant. */
+  connectionDown(): number {
     // The driver leaves a primary that has become a replica, and gives no reason for that.
     const before = this.#downBy ?? this.#reasons() ?? "CLOSED";
     this.#downBy = this.#cause === "CLOSED" ? before : this.#cause;
     return this.#clock.monotonicMs();
   }
 
-  /** Notes that a line came up. */
-  lineUp(): void {
-    if (this.#lines.every(({ isDown }) => !isDown)) {
+  /** Notes that a connection came up. */
+  connectionUp(): void {
+    if (this.#connections.every(({ isDown }) => !isDown)) {
       this.#downBy = undefined;
       this.#cause = "CLOSED";
     }
@@ -96,7 +96,7 @@ export class LinkState {
     return CONSEQUENCES.has(reason) && this.#cause !== "CLOSED" ? this.#cause : reason;
   }
 
-  /** True if a line has no connection, and nobody knows why yet: its next attempt tells. */
+  /** True if a connection is down, and nobody knows why yet: its next attempt tells. */
   get isDownWithoutReason(): boolean {
     return this.#downBy === "CLOSED";
   }
@@ -108,7 +108,7 @@ export class LinkState {
     if (trouble !== undefined || brokeAtMs !== undefined) {
       this.#report.note(trouble ?? "CLOSED", brokeAtMs);
     }
-    if (trouble === undefined && this.#lines.every(({ isRead }) => isRead)) {
+    if (trouble === undefined && this.#connections.every(({ isRead }) => isRead)) {
       this.#cause = "CLOSED";
       this.#report.note(undefined);
     }
@@ -116,19 +116,19 @@ export class LinkState {
 
   /** Takes the instant of the first break that was not told yet; undefined where there is none. */
   #takeBreak(): number | undefined {
-    const instants = this.#lines.flatMap(({ brokeAtMs }) => brokeAtMs ?? []);
-    for (const line of this.#lines) line.brokeAtMs = undefined;
+    const instants = this.#connections.flatMap(({ brokeAtMs }) => brokeAtMs ?? []);
+    for (const connection of this.#connections) connection.brokeAtMs = undefined;
     return instants.length === 0 ? undefined : Math.min(...instants);
   }
 
   #reasons(): string | undefined {
-    const reasons = new Set(this.#lines.flatMap(({ troubles }) => [...troubles.values()]));
+    const reasons = new Set(this.#connections.flatMap(({ troubles }) => [...troubles.values()]));
     return reasons.size === 0 ? undefined : [...reasons].sort().join(", ");
   }
 }
 
-/** The state of one line: a connection, and what became of the scripts on it. */
-export class LineState {
+/** The state of one connection, and what became of the scripts on it. */
+export class ConnectionState {
   isDown = true;
   /** The instant of a break that brought no reason. It is told once the next attempt has ended. */
   brokeAtMs: number | undefined;
@@ -158,7 +158,7 @@ export class LineState {
 
   /** Notes that there is no connection. */
   down(): void {
-    const atMs = this.#state.lineDown();
+    const atMs = this.#state.connectionDown();
     this.isDown = true;
     this.troubles.clear();
     for (const partition of this.#partitions) this.#unread.add(partition);
@@ -170,7 +170,7 @@ export class LineState {
   /** Notes that the connection is up. All is well once every partition has been read. */
   up(): void {
     this.isDown = false;
-    this.#state.lineUp();
+    this.#state.connectionUp();
   }
 
   /** Notes that a script was answered in a partition. */
@@ -178,7 +178,7 @@ export class LineState {
     const key = script === PULL ? partition : script;
     const wasUnread = script === PULL && this.#unread.delete(partition);
     const wasInTrouble = this.troubles.size > 0 && this.troubles.delete(key);
-    // While another line is down, an answer on this one says nothing new.
+    // While another connection is down, an answer on this one says nothing new.
     if ((wasUnread || wasInTrouble) && !this.#state.isDownWithoutReason) this.#state.note();
   }
 
@@ -198,7 +198,7 @@ export class LineState {
   }
 }
 
-function tell(log: Log, { trouble, troubledMs, isRepeat, changesUntold }: ToldState): void {
+function logState(log: Log, { trouble, troubledMs, isRepeat, changesUntold }: ReportedState): void {
   const untold = changesUntold === 0 ? {} : { changesUntold };
   const forMs = Math.round(troubledMs);
   if (trouble === undefined) {

@@ -11,13 +11,13 @@ import type { EventMemory } from "./event-memory.js";
  * neither goes back unseen: not by a clock that is set back, not by older data that takes the
  * place of newer, not by a primary that was replaced.
  *
- * All lines to Redis share this knowledge, because two of them can lead to two primaries.
- * What one is told holds the other to it. And a partition that is closed on one line is
+ * All connections to Redis share this knowledge, because two of them can lead to two primaries.
+ * What one is told holds the other to it. And a partition that is closed on one connection is
  * closed on all, each until a pull has succeeded there.
  */
 
 /** A place of a log. */
-interface Place {
+interface LogPosition {
   readonly generation: number;
   readonly sequence: number;
 }
@@ -38,15 +38,15 @@ interface Sighting {
    * The last place of the log that was followed before, where the Redis of this one had nothing
    * of it. A name may have led to the wrong Redis, and the replica may go back.
    */
-  left: Place | undefined;
+  left: LogPosition | undefined;
 }
 
 /** The history of a log as a replica saw it last, which a pull compares with what Redis holds. */
-interface SeenHistory extends Place {
+interface SeenHistory extends LogPosition {
   readonly rid: string | undefined;
   /** The ms since. */
   readonly unseen: number;
-  readonly left: Place | undefined;
+  readonly left: LogPosition | undefined;
   /** The partition's time at the last pull, in ms. */
   readonly pulled: number | undefined;
 }
@@ -66,7 +66,7 @@ interface Known {
 
 /** The knowledge that a replica has of all partitions. */
 export class PartitionKnowledge {
-  /** The latest events, which are said again where a history lacks them. */
+  /** The latest events, which are replayed where a history lacks them. */
   readonly events: EventMemory;
   readonly #clock: Clock;
   readonly #known: readonly Known[];
@@ -94,7 +94,7 @@ export class PartitionKnowledge {
     return this.#closings[partition];
   }
 
-  /** Closes a partition on every line: it may have another primary, or another history. */
+  /** Closes a partition on every connection: it may have another primary, or another history. */
   close(partition: number): void {
     this.#closings[partition] = (this.#closings[partition] ?? 0) + 1;
   }
@@ -118,7 +118,7 @@ export class PartitionKnowledge {
       floor.raise(nowMs, monotonicMs);
     }
     if (typeof generation === "number" && typeof sequence === "number") {
-      // In another generation nothing is answered before what is lost there was said again.
+      // In another generation nothing is answered before what is lost there was replayed.
       if (generation > log.generation && log.generation > 0) this.close(partition);
       see(log, { generation, sequence, atMs: monotonicMs });
     }
@@ -176,7 +176,7 @@ export class PartitionKnowledge {
 
   /**
    * Notes what a pull found, and what was known when it was sent. A pull opens what it has to, so
-   * its generation is older only where the other line has found a successor meanwhile. Nothing is
+   * its generation is older only where the other connection has found a successor meanwhile. Nothing is
    * noted then: the replaced primary would pass for the one that was seen last.
    */
   notePull(partition: number, pulled: FoundHistory, before: SeenHistory): void {

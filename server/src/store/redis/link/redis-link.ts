@@ -8,7 +8,7 @@ import type { Reply } from "../reply/reply.js";
 import { ClusterMoves } from "./cluster-moves.js";
 import { failureReason } from "./failure-reason.js";
 import type { KeySpace } from "./keys.js";
-import type { LineState } from "./link-state.js";
+import type { ConnectionState } from "./link-state.js";
 import { Outstanding } from "./outstanding.js";
 import type { PartitionKnowledge } from "./partition-knowledge.js";
 import {
@@ -26,13 +26,13 @@ import { ReplicaProofs } from "./replica-proofs.js";
 import { callScript, type ScriptCall, type ScriptClient, type ScriptName } from "./scripts.js";
 
 /*
- * Runs the script calls of one line to Redis; nothing else in the store waits for Redis.
+ * Runs the script calls of one connection to Redis; nothing else in the store waits for Redis.
  *
  * A partition is *closed* until a pull of it has succeeded on the present connection.
  * A new connection may lead to another primary, or to the same one restarted from an
  * older file. Until a pull has compared the replication id, and opened a generation
  * where it has to, an answer could say "valid, as of revision r" in a history in which
- * r never happened. After a break all partitions are closed again, on the other line too;
+ * r never happened. After a break all partitions are closed again, on the other connection too;
  * after a refusal that only a replica or an emptied Redis gives, that one is. All calls that
  * wait for a partition share one pull. A call in an open partition costs one look at a list.
  *
@@ -68,10 +68,10 @@ export interface LinkOptions {
   readonly auditLength: number;
   readonly knowledge: PartitionKnowledge;
   /** Told how every script ended. */
-  readonly state: LineState;
+  readonly state: ConnectionState;
   /** The time that a caller waits for an answer, in ms. */
   readonly waitMaxMs: number;
-  /** Tells if a partition is open on the other line. */
+  /** Tells if a partition is open on the other connection. */
   readonly isOpenElsewhere: (partition: number) => boolean;
   /** Told of an error with which Redis denied a command to the user. */
   readonly onDenied: (error: unknown) => void;
@@ -103,7 +103,7 @@ export class RedisLink {
   readonly #opening = new Map<number, Promise<void>>();
   #openPartition: ((partition: number) => Promise<void>) | undefined;
   readonly #meter: LinkOptions["meter"];
-  readonly #state: LineState;
+  readonly #state: ConnectionState;
   readonly #moves: ClusterMoves;
   readonly #outstanding: Outstanding;
   readonly #proofs: ReplicaProofs;
@@ -126,7 +126,7 @@ export class RedisLink {
     this.#proofs = new ReplicaProofs({ client, keys, waitMaxMs });
     this.auditLength = options.auditLength;
     this.knowledge = options.knowledge;
-    this.logArguments = [logRetention, pubSub ? keys.nudgeChannel : ""];
+    this.logArguments = [logRetention, pubSub ? keys.notificationChannel : ""];
     for (const event of ["close", "end", "refresh", "-node", "node error"]) {
       client.on(event, () => {
         this.#breaks += 1;
@@ -304,8 +304,8 @@ export class RedisLink {
   }
 
   /**
-   * Closes a partition that was open here, on every line. One that was closed already was so for
-   * all: a line that fails again and again does not hold up the other.
+   * Closes a partition that was open here, on every connection. One that was closed already was so for
+   * all: a connection that fails again and again does not hold up the other.
    */
   #close(partition: number): void {
     if (this.isOpen(partition)) this.knowledge.close(partition);
@@ -313,7 +313,7 @@ export class RedisLink {
 
   /**
    * Connects anew. A primary that was cut off from its successor keeps its connections, while the
-   * address leads to the successor, as the other line shows. Slots of a cluster are looked up.
+   * address leads to the successor, as the other connection shows. Slots of a cluster are looked up.
    */
   #leave(): void {
     const nowMs = systemClock.monotonicMs();

@@ -12,22 +12,22 @@ import type { ScriptClient } from "./scripts.js";
  * missing replicas; and one that stood still answers before it counts again. So this counts too,
  * by the monotonic clock of this process.
  *
- * A question asks how far the replication has come, and is dated when it is sent. Then something is
+ * A request asks how far the replication has come, and is dated when it is sent. Then something is
  * replicated that a full disk allows. A replica that acknowledges more than the answer said has
  * followed since that date, so nobody had promoted it by then. Answers of Redis count while a date
  * is recent for which as many replicas are proven as Redis is set to have.
  *
- * The question goes where the answers come from: another connection may lead to another primary.
+ * The request goes where the answers come from: another connection may lead to another primary.
  */
 
-/** The time between two questions, in ms. Replicas acknowledge once a second by themselves. */
+/** The time between two requests, in ms. Replicas acknowledge once a second by themselves. */
 const ASK_AGAIN_MS = 500;
 
 /** The time after which a Redis that demands no replicas is asked if it does now, in ms. */
 const READ_AGAIN_MS = 60_000;
 
 /**
- * The longest that one question waits for replicas where nothing is proven, in ms. The connection
+ * The longest that one request waits for replicas where nothing is proven, in ms. The connection
  * serves nobody then. One that was just copied to acknowledges first within a second.
  */
 const WAIT_MS = 100;
@@ -38,8 +38,8 @@ const RENEWAL_MS = 2_000;
 /** The most that the rates of two clocks differ by. */
 const CLOCK_RATE_ERROR = 0.001;
 
-/** The message of a nudge that names no partition. */
-const NO_NEWS = "-";
+/** The message of a notification that names no partition. */
+const NO_PARTITION = "-";
 
 /** The replicas that Redis is set to have. */
 interface Demand {
@@ -62,7 +62,7 @@ interface ProofOptions {
   readonly waitMaxMs: number;
 }
 
-/** The proofs of one line. In a cluster each partition has its own, as each node has its replicas. */
+/** The proofs of one connection. In a cluster each partition has its own, as each node has its replicas. */
 export class ReplicaProofs {
   readonly #options: ProofOptions;
   readonly #proofs = new Map<number, ReplicaProof>();
@@ -96,7 +96,7 @@ export class ReplicaProofs {
   }
 }
 
-/** The end of the replication, as the answer to a question told it. */
+/** The end of the replication, as the answer to a request told it. */
 interface Mark {
   readonly askedAtMs: number;
   readonly replicationId: string | undefined;
@@ -147,13 +147,13 @@ class ReplicaProof {
     }
   }
 
-  /** Asks. Without a wait the next question finds what the replicas have acknowledged. */
+  /** Asks. Without a wait the next request finds what the replicas have acknowledged. */
   async #ask(waitMs = 0): Promise<void> {
     const askedAtMs = systemClock.monotonicMs();
     const pipeline = this.#client.pipeline().config("GET", "min-replicas-*").info("replication");
     // A cluster sends messages to all its nodes, and not with the replication.
     if (this.#client.isCluster) pipeline.hset(this.#keys.head(this.#partition), "waited", "1");
-    else pipeline.publish(this.#keys.nudgeChannel, NO_NEWS);
+    else pipeline.publish(this.#keys.notificationChannel, NO_PARTITION);
     if (waitMs > 0) pipeline.wait(this.demand?.replicas ?? 1, waitMs).info("replication");
     const replies = ((await pipeline.exec()) ?? []).map(([, reply]) => reply);
     const [config, before, , , after] = replies;
@@ -191,7 +191,7 @@ class ReplicaProof {
     ];
   }
 
-  /** Asks again in time. After a question that failed, the next answer of Redis has it asked. */
+  /** Asks again in time. After a request that failed, the next answer of Redis has it asked. */
   #schedule(): void {
     this.#timer?.cancel();
     if (this.#hasStopped) return;

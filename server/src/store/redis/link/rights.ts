@@ -50,7 +50,7 @@ export class Rights {
   }
 
   /** Asks what is denied, and tells the log if it has changed. */
-  async tellDenied(error: unknown): Promise<void> {
+  async logDenied(error: unknown): Promise<void> {
     if (this.#isAsking) {
       return;
     }
@@ -59,7 +59,7 @@ export class Rights {
       const denied = await this.#ask();
       this.#report.note(denied.length === 0 ? undefined : denied.join(", "));
     } catch (failure) {
-      // A question that was not answered tells nothing, neither good nor bad.
+      // A request that was not answered tells nothing, neither good nor bad.
       const denied = commandIn(failure) ?? commandIn(error);
       if (denied !== undefined) this.#report.note(denied);
     } finally {
@@ -106,7 +106,7 @@ function needsOf(keys: KeySpace): readonly Need[] {
     ([, name]) => name ?? [],
   );
   const onKeys = [...new Set(called)].filter((name) => !KEYLESS.has(name) && name !== "PUBLISH");
-  const channel = keys.nudgeChannel;
+  const channel = keys.notificationChannel;
   return [
     ...onKeys.sort().map((name) => ({
       name,

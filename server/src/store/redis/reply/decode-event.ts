@@ -27,7 +27,7 @@ function decodeEvent(partition: number, entry: ReplyList): RevocationEvent {
   const kind = fields.get("kind") === "changed" ? "changed" : "revoked";
   const isCutoff = kind === "revoked" && target.kind !== "session" && createdBeforeMs === undefined;
   const cutoff = fields.get("cutoff");
-  // One that was said again ends what it ended at first.
+  // One that was replayed ends what it ended at first.
   const original = cutoff === undefined ? revision : decodeRevision(partition, cutoff);
   return {
     revision,

@@ -1,4 +1,4 @@
-import { type LineState, LinkState } from "#server/store/redis/link/link-state.js";
+import { type ConnectionState, LinkState } from "#server/store/redis/link/link-state.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
@@ -10,13 +10,13 @@ describe("the state of the way to Redis, as the log is told it", () => {
   let clock: ManualClock;
   let log: CollectedLog;
   let link: LinkState;
-  let state: LineState;
+  let state: ConnectionState;
 
   beforeEach(() => {
     clock = new ManualClock();
     log = new CollectedLog();
     link = new LinkState(clock, log, 3);
-    state = link.addLine();
+    state = link.addConnection();
   });
 
   function readAll(line = state): void {
@@ -156,7 +156,7 @@ describe("the state of the way to Redis, as the log is told it", () => {
   });
 
   it("is told of two lines as of one: well where both are, and one line for a change", () => {
-    const other = link.addLine();
+    const other = link.addConnection();
     state.up();
     other.up();
     readAll();

@@ -1,0 +1,33 @@
+/** The listeners that are told which partition probably has new events. */
+export class NotificationListeners {
+  readonly #listeners = new Set<(partition: number) => void>();
+
+  /** True if nobody listens. */
+  get isEmpty(): boolean {
+    return this.#listeners.size === 0;
+  }
+
+  /** Adds a listener. Returns the function that removes it again. */
+  add(listener: (partition: number) => void): () => void {
+    // Wrapped, so that the same function subscribed twice is two subscriptions.
+    function subscription(partition: number): void {
+      listener(partition);
+    }
+    this.#listeners.add(subscription);
+    return () => {
+      this.#listeners.delete(subscription);
+    };
+  }
+
+  /** Tells every listener. */
+  notify(partition: number): void {
+    for (const listener of this.#listeners) {
+      listener(partition);
+    }
+  }
+
+  /** Removes every listener. */
+  clear(): void {
+    this.#listeners.clear();
+  }
+}

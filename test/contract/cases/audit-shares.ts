@@ -1,0 +1,117 @@
+import type { AuditStream } from "#server/store/audit-trail.js";
+import { describe, expect } from "vitest";
+
+import { AUDIT, denied, trail } from "../trail.js";
+import { type ContractCase, PARTITION, TENANT, type World } from "../world.js";
+
+const DAY_MS = 86_400_000;
+
+/** The shares of the audit trail: a flood pushes out its own entries alone (S-45). */
+export function describeAuditShares(test: ContractCase): void {
+  describe("a full audit trail", () => {
+    describeShares(test);
+  });
+}
+
+function describeShares(test: ContractCase): void {
+  const LENGTH = { auditLength: 12 };
+
+  /** Changes of one caller in one tenant, as a flood makes them. */
+  async function change(world: World, who: Partial<Owner>, count: number): Promise<void> {
+    const { caller = "identity", tenantId = TENANT } = who;
+    for (let index = 0; index < count; index += 1) {
+      await world.create({ subject: "", tenantId, audit: { ...AUDIT, caller } });
+    }
+  }
+
+  test(
+    "loses nothing of a caller to the flood of another",
+    async (world) => {
+      await change(world, { caller: "quiet" }, 3);
+      await change(world, { caller: "loud" }, 40);
+
+      expect(await ownersIn(world, "audit")).toEqual({ "quiet/acme": 3, "loud/acme": 9 });
+    },
+    LENGTH,
+  );
+
+  test(
+    "loses nothing of a tenant to the flood of another, from the same caller",
+    async (world) => {
+      await change(world, { tenantId: "globex" }, 3);
+      await change(world, { tenantId: "acme" }, 40);
+
+      expect(await ownersIn(world, "audit")).toEqual({ "identity/globex": 3, "identity/acme": 9 });
+    },
+    LENGTH,
+  );
+
+  test(
+    "counts a caller as one, however many tenants it names",
+    async (world) => {
+      await change(world, { caller: "quiet" }, 4);
+      for (let index = 0; index < 30; index += 1) {
+        await change(world, { caller: "loud", tenantId: `tenant-${index}` }, 1);
+      }
+
+      const left = await ownersIn(world, "audit");
+      expect(left).toMatchObject({ "quiet/acme": 4, "loud/tenant-29": 1 });
+      expect(Object.keys(left)).toHaveLength(9);
+    },
+    LENGTH,
+  );
+
+  test(
+    "shares the room among refused callers in the same way",
+    async (world) => {
+      await denied(world, ["first"], { caller: "quiet" });
+      await denied(world, Array.from({ length: 40 }, String), { caller: "loud" });
+
+      expect(await ownersIn(world, "denied")).toEqual({ "quiet/globex": 1, "loud/globex": 11 });
+    },
+    LENGTH,
+  );
+
+  test(
+    "gives a newcomer room from whoever has most, the oldest entry first",
+    async (world) => {
+      await change(world, { caller: "loud" }, 12);
+      const [newest, ...older] = await trail(world);
+      await change(world, { caller: "new" }, 1);
+
+      const left = await trail(world);
+      expect(left.map(({ caller }) => caller)).toEqual(["new", ...Array<string>(11).fill("loud")]);
+      expect(left.slice(1)).toEqual([newest, ...older.slice(0, -1)]);
+    },
+    LENGTH,
+  );
+
+  test(
+    "counts right after entries have expired",
+    async (world) => {
+      await change(world, { caller: "early" }, 10);
+      await world.at(DAY_MS + 1);
+      await world.store.sessions.reap(PARTITION, 100);
+      await change(world, { caller: "early" }, 3);
+      await change(world, { caller: "loud" }, 20);
+
+      expect(await ownersIn(world, "audit")).toEqual({ "early/acme": 3, "loud/acme": 9 });
+    },
+    { ...LENGTH, auditRetentionMs: DAY_MS },
+  );
+}
+
+interface Owner {
+  readonly caller: string;
+  readonly tenantId: string;
+}
+
+/** The number of entries of each caller and tenant. */
+async function ownersIn(world: World, stream: AuditStream): Promise<Record<string, number>> {
+  const owners: Record<string, number> = {};
+  for (const { caller, tenantId } of await trail(world, stream)) {
+    const owner = `${caller}/${tenantId}`;
+    owners[owner] = (owners[owner] ?? 0) + 1;
+  }
+  return owners;
+}

@@ -1,0 +1,171 @@
+import { describe, expect } from "vitest";
+
+import { type ContractCase, mustBe, request, SUBJECT, TENANT, type World } from "../world.js";
+
+/** More sessions of one device than a step reads or ends. */
+const MANY = 130;
+
+/** One session on each device. */
+const ONE_EACH = { maxSessionsPerSubject: 5, maxSessionsPerDevice: 1 } as const;
+
+/** The limit of a subject's sessions on one device. */
+export function describeDeviceLimit(test: ContractCase): void {
+  describe("at the limit of a device", () => {
+    test("a new session takes the place of the older one there, and of no other", async (world) => {
+      const laptop = await createOn(world, "laptop");
+      const phone = await createOn(world, "phone");
+
+      const again = await createOn(world, "laptop");
+
+      expect(again.evicted).toEqual([laptop.sessionId]);
+      expect(await liveOf(world)).toEqual(new Set([phone.sessionId, again.sessionId]));
+      expect(await world.validate(laptop)).toMatchObject({
+        outcome: "revoked",
+        end: { reason: "limit-exceeded", initiatingEntity: "policy" },
+      });
+    });
+
+    test("DENY creates nothing and says how many live there", async (world) => {
+      const policy = { deviceLimitAction: "deny" } as const;
+      const laptop = await createOn(world, "laptop", { policy });
+
+      expect(await tryOn(world, "laptop", { policy })).toEqual({
+        kind: "device-full",
+        liveSessions: 1,
+      });
+      expect((await tryOn(world, "phone", { policy })).kind).toBe("created");
+      expect(await world.outcome(laptop)).toBe("valid");
+      await world.revoke(laptop);
+      expect((await tryOn(world, "laptop", { policy })).kind).toBe("created");
+    });
+
+    test("who goes for the device makes room for a subject that is denied more", async (world) => {
+      const policy = { maxSessionsPerSubject: 2, limitAction: "deny" } as const;
+      await createOn(world, "laptop", { policy });
+      await createOn(world, "phone", { policy });
+
+      expect((await tryOn(world, "tablet", { policy })).kind).toBe("limit-reached");
+      expect((await tryOn(world, "phone", { policy })).kind).toBe("created");
+      expect((await liveOf(world)).size).toBe(2);
+    });
+
+    test("sessions of other subjects and without a device do not count", async (world) => {
+      await createOn(world, "laptop", { subject: "bob" });
+      const nameless = await createOn(world, "");
+
+      expect((await createOn(world, "")).evicted).toEqual([]);
+      expect((await createOn(world, "laptop")).evicted).toEqual([]);
+      expect(await world.outcome(nameless)).toBe("valid");
+    });
+
+    test("a session that ended there does not count", async (world) => {
+      const policy = { deviceLimitAction: "deny", idleTimeoutMs: 1_000 } as const;
+      await createOn(world, "laptop", { policy });
+      await world.at(1_000);
+
+      expect(await createOn(world, "laptop", { policy })).toMatchObject({
+        evicted: [],
+        surplus: 0,
+      });
+    });
+
+    test("a repeat is handed its session and ends nothing", async (world) => {
+      const login = { request: request("login") };
+      await createOn(world, "laptop");
+      const first = await createOn(world, "laptop", login);
+
+      const again = await createOn(world, "laptop", login);
+
+      expect(again).toMatchObject({ sessionId: first.sessionId, evicted: first.evicted });
+      expect(again.repeated).toBe(true);
+      expect(await world.events()).toHaveLength(1);
+    });
+
+    test("64 logins at once leave one, and each eviction is one event", async (world) => {
+      await Promise.all(Array.from({ length: 64 }, () => createOn(world, "laptop")));
+
+      expect((await liveOf(world)).size).toBe(1);
+      expect(await world.events()).toHaveLength(63);
+    });
+  });
+
+  describe("a limit of a device that meets far more sessions there", () => {
+    for (const [deviceLimitAction, max, left] of [
+      ["evict-oldest", 2, 2],
+      ["evict-least-recently-used", 2, 2],
+      ["evict-all", 2, 1],
+    ] as const) {
+      test(`leaves ${left} of them under ${deviceLimitAction}`, async (world) => {
+        const phone = await createMany(world);
+
+        const created = await createOn(world, "laptop", {
+          policy: {
+            ...{ maxSessionsPerSubject: MANY + 50, maxSessionsPerDevice: max, deviceLimitAction },
+          },
+        });
+
+        expect(created.surplus + created.evicted.length).toBe(MANY + 1 - left);
+        const live = await liveOf(world);
+        expect(live.size).toBe(left + 1);
+        expect(live).toContain(phone.sessionId);
+        expect(live).toContain(created.sessionId);
+        const ids = (await world.events()).map(({ eventId }) => eventId);
+        expect(new Set(ids).size).toBe(MANY + 1 - left);
+      });
+    }
+
+    test("ends none of them where it denies", async (world) => {
+      await createMany(world);
+      const policy = { maxSessionsPerSubject: MANY + 50, deviceLimitAction: "deny" } as const;
+
+      expect(await tryOn(world, "laptop", { policy })).toEqual({
+        kind: "device-full",
+        liveSessions: MANY,
+      });
+      expect(await world.events()).toEqual([]);
+    });
+
+    test("ends what is above the subject's limit first", async (world) => {
+      const phone = await createMany(world);
+
+      const created = await createOn(world, "laptop");
+
+      expect(await liveOf(world)).toEqual(new Set([phone.sessionId, created.sessionId]));
+    });
+  });
+}
+
+/** Creates many sessions on the laptop, and the newest on the phone. */
+async function createMany(world: World) {
+  const unlimited = { maxSessionsPerSubject: 0, maxSessionsPerDevice: 0 };
+  await Promise.all(
+    Array.from({ length: MANY }, () => createOn(world, "laptop", { policy: unlimited })),
+  );
+  await world.at(1_000);
+  const phone = await createOn(world, "phone", { policy: unlimited });
+  await world.at(2_000);
+  return phone;
+}
+
+async function tryOn(
+  world: World,
+  deviceId: string,
+  creation: Parameters<World["tryCreate"]>[0] = {},
+) {
+  const device = { id: deviceId, ipAddress: "192.0.2.7", userAgent: "Firefox" };
+  return await world.tryCreate({
+    ...creation,
+    device,
+    policy: { ...ONE_EACH, ...creation.policy },
+  });
+}
+
+async function createOn(...creation: Parameters<typeof tryOn>) {
+  return mustBe(await tryOn(...creation), "created");
+}
+
+async function liveOf(world: World): Promise<ReadonlySet<string>> {
+  const query = { tenantId: TENANT, subject: SUBJECT, limit: 500, after: undefined };
+  const { records } = await world.store.sessions.list(query);
+  return new Set(records.map(({ sessionId }) => sessionId));
+}

@@ -1,0 +1,91 @@
+import type { ArchiveBatch, ArchiveStep } from "#server/store/archive.js";
+import { describe, expect } from "vitest";
+
+import { cause, type ContractCase, PARTITION, type World } from "../world.js";
+
+const FINAL = { idleTimeoutMs: 1_000, recoveryWindowMs: 0, retentionMs: 10_000 };
+
+async function step(
+  world: World,
+  given: Partial<ArchiveStep> = {},
+): Promise<ArchiveBatch | undefined> {
+  const usual = { exporter: "one", claimMs: 10_000, limit: 100, waitingMax: 100 };
+  return await world.store.exportArchive({
+    partition: PARTITION,
+    written: undefined,
+    ...usual,
+    ...given,
+  });
+}
+
+/** The sessions that wait for the archive. */
+export function describeArchive(test: ContractCase): void {
+  describe("the archive", () => {
+    test("keeps nothing until somebody has asked", async (world) => {
+      await world.revoke(await world.create());
+
+      expect(await step(world)).toBeUndefined();
+    });
+
+    test("has the last state of each session however it ended, after its record has gone", async (world) => {
+      await step(world);
+      const revoked = await world.create({ policy: FINAL });
+      await world.update(revoked);
+      await world.revoke(revoked, { cause: cause("user-logout") });
+      const expired = await world.create({ subject: "", policy: FINAL });
+      const cut = await world.create({ policy: FINAL });
+      await world.at(1);
+      await world.revokeSubject();
+
+      await world.reapAt(60_000);
+
+      expect(await world.state(revoked)).toBe("gone");
+      expect((await step(world))?.records).toMatchObject([
+        {
+          sessionId: revoked.sessionId,
+          facts: Buffer.from("new facts"),
+          end: { reason: "user-logout" },
+        },
+        { sessionId: cut.sessionId, state: "revoked" },
+        { sessionId: expired.sessionId, state: "expired" },
+      ]);
+    });
+
+    test("has one end of a session that expired and was revoked then", async (world) => {
+      await step(world);
+      const session = await world.create({ policy: FINAL });
+      await world.reapAt(1_000);
+      await step(world, { written: await step(world) });
+
+      await world.revoke(session);
+
+      expect(await step(world)).toBeUndefined();
+    });
+
+    test("hands another exporter what one has taken and not written, once its claim is over", async (world) => {
+      await step(world);
+      await world.revoke(await world.create());
+      const taken = await step(world);
+
+      await world.at(9_999);
+      expect(await step(world, { exporter: "two" })).toBeUndefined();
+      await world.at(10_000);
+      expect(taken?.records).toHaveLength(1);
+      expect(await step(world, { exporter: "two" })).toEqual(taken);
+      expect(await step(world, { exporter: "two", written: taken })).toBeUndefined();
+    });
+
+    test("is bounded, and tells once how many it missed", async (world) => {
+      await step(world, { waitingMax: 2 });
+      for (let made = 0; made < 5; made += 1) await world.revoke(await world.create());
+
+      const first = await step(world, { limit: 1 });
+      const second = await step(world, { written: first });
+
+      expect([first, second]).toMatchObject([
+        { missed: 3, records: [{}] },
+        { missed: 0, records: [{}] },
+      ]);
+    });
+  });
+}

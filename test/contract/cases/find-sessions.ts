@@ -1,0 +1,192 @@
+import type { SessionFilter } from "#server/store/commands/find-sessions.js";
+import type { SessionRecord } from "#server/store/commands/session-record.js";
+import { describe, expect } from "vitest";
+
+import {
+  type ContractCase,
+  PARTITION,
+  START_MS,
+  TENANT,
+  type Ticket,
+  type World,
+} from "../world.js";
+
+/** More than one step looks at. */
+const MANY = 200;
+/** Sessions that a step may return beyond those that are asked for: names share a place by chance. */
+const MORE = 40;
+
+const UNLIMITED = { maxSessionsPerSubject: 0 };
+
+const ANY: SessionFilter = {
+  tenantId: undefined,
+  state: undefined,
+  createdBeforeMs: undefined,
+  factsWith: [],
+};
+
+interface Found {
+  readonly ids: readonly string[];
+  readonly records: readonly SessionRecord[];
+  readonly steps: number;
+}
+
+/** Contract cases for a search through a partition. */
+export function describeFind(test: ContractCase): void {
+  /** Takes steps to the end, from a place on. */
+  async function find(
+    world: World,
+    filter: Partial<SessionFilter> = {},
+    { most = 50, after }: { readonly most?: number; readonly after?: string } = {},
+  ): Promise<Found> {
+    const records: SessionRecord[] = [];
+    let place: string | undefined = after;
+    for (let steps = 1; ; steps += 1) {
+      const query = { partition: PARTITION, filter: { ...ANY, ...filter }, after: place, most };
+      const step = await world.store.sessions.find(query);
+      expect(step.records.length).toBeLessThanOrEqual(most + MORE);
+      records.push(...step.records);
+      place = step.next;
+      if (place === undefined) {
+        return { ids: sorted(records), records, steps };
+      }
+    }
+  }
+
+  async function createMany(
+    world: World,
+    overrides: Parameters<World["create"]>[0] = {},
+    number = MANY,
+  ): Promise<readonly Ticket[]> {
+    return await Promise.all(
+      Array.from({ length: number }, () => world.create({ ...overrides, policy: UNLIMITED })),
+    );
+  }
+
+  describe("a search", () => {
+    test("finds every session in steps, anonymous ones too", async (world) => {
+      const sessions = [
+        ...(await createMany(world)),
+        await world.create({ subject: "" }),
+        await world.create({ tenantId: "umbrella" }),
+      ];
+
+      const found = await find(world);
+
+      expect(found.ids).toEqual(sorted(sessions));
+      expect(found.steps).toBeGreaterThan(3);
+    });
+
+    test("ends a step though none of the sessions that it read matched", async (world) => {
+      await createMany(world);
+
+      const found = await find(world, { factsWith: [Buffer.from("in no session")] });
+
+      expect(found.ids).toEqual([]);
+      expect(found.steps).toBeGreaterThan(2);
+    });
+
+    test("finds those of a tenant, and passes over many others at once", async (world) => {
+      const session = await world.create();
+      await createMany(world, { tenantId: "umbrella" });
+
+      expect(await find(world, { tenantId: TENANT })).toMatchObject({
+        ids: [session.sessionId],
+        steps: 1,
+      });
+    });
+
+    test("finds those whose facts have all of some bytes", async (world) => {
+      const session = await world.create({ facts: Buffer.from([1, 0, 255, 7]) });
+      await world.create({ facts: Buffer.from([1, 0, 255]) });
+      await world.create({ facts: Buffer.from([255, 7]) });
+
+      const factsWith = [Buffer.from([255, 7]), Buffer.from([0, 255])];
+
+      expect((await find(world, { factsWith })).ids).toEqual([session.sessionId]);
+    });
+
+    test("finds those that were created before an instant, and not at it", async (world) => {
+      const session = await world.create();
+      await world.at(1);
+      await world.create();
+
+      expect((await find(world, { createdBeforeMs: START_MS + 1 })).ids).toEqual([
+        session.sessionId,
+      ]);
+    });
+
+    test("tells each session's state of now, written or not, with its end", async (world) => {
+      const expired = await world.create({ policy: { ...UNLIMITED, idleTimeoutMs: 1_000 } });
+      const revoked = await world.create({ policy: UNLIMITED });
+      await world.revoke(revoked);
+      const cut = await world.create({ policy: UNLIMITED, clientId: "tv" });
+      await world.revokeTenant({ clientId: "tv" });
+      await world.at(1_000);
+      const live = await world.create({ policy: UNLIMITED });
+
+      const { records: ended } = await find(world, { tenantId: TENANT, state: "revoked" });
+
+      expect(sorted(ended)).toEqual(sorted([revoked, cut]));
+      expect(ended.map(({ end }) => end?.reason)).toEqual(["admin", "admin"]);
+      expect((await find(world, { state: "expired" })).ids).toEqual([expired.sessionId]);
+      expect((await find(world, { state: "active" })).ids).toEqual([live.sessionId]);
+      expect((await find(world)).ids).toHaveLength(4);
+    });
+
+    test("finds whatever lives from its first step to its last", async (world) => {
+      const sessions = await createMany(world);
+      const query = { partition: PARTITION, filter: ANY, after: undefined, most: 20 };
+      const { records, next } = await world.store.sessions.find(query);
+      const gone = sessions.slice(0, 50);
+      for (const session of gone) await world.revoke(session);
+      await createMany(world, {}, 300);
+
+      const { ids } = await find(world, {}, { after: next ?? expect.fail("it was one step") });
+
+      const found = new Set([...sorted(records), ...ids]);
+      expect(sorted(sessions.slice(50)).filter((id) => !found.has(id))).toEqual([]);
+    });
+
+    test("begins anew where the history has changed", async (world) => {
+      const sessions = await createMany(world);
+      const query = { partition: PARTITION, filter: ANY, after: undefined, most: 20 };
+      const { next = "" } = await world.store.sessions.find(query);
+      await world.openGeneration();
+
+      expect((await find(world, {}, { after: next })).ids).toEqual(sorted(sessions));
+    });
+
+    test("counts those that match, and all of the tenant, without reading any out", async (world) => {
+      await createMany(world, { clientId: "web" }, 5);
+      await createMany(world, { facts: Buffer.from("tv") }, 3);
+      const filter = { ...ANY, tenantId: TENANT, factsWith: [Buffer.from("tv")] };
+      const query = { partition: PARTITION, filter, after: undefined, most: undefined };
+
+      expect(await world.store.sessions.find(query)).toEqual({
+        ...{ records: [], read: 8, matched: 3, ofTenant: 8 },
+        next: undefined,
+      });
+      await world.revokeTenant();
+      expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 0 });
+    });
+
+    test("counts a login since the tenant's cutoff, and no longer once it has ended", async (world) => {
+      await createMany(world, {}, 3);
+      await world.revokeTenant();
+      const since = await world.create({ subject: "newcomer" });
+      const filter = { ...ANY, tenantId: TENANT };
+      const query = { partition: PARTITION, filter, after: undefined, most: undefined };
+      expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 1 });
+
+      await world.revoke(since);
+
+      expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 0 });
+    });
+  });
+}
+
+/** The ids in one order, each once: a search may find a session twice. */
+function sorted(sessions: readonly Pick<Ticket, "sessionId">[]): readonly string[] {
+  return [...new Set(sessions.map(({ sessionId }) => sessionId))].sort();
+}

@@ -1,0 +1,36 @@
+import { PARTITION_COUNT } from "#server/session/partition.js";
+import { describe, expect } from "vitest";
+
+import { type ContractCase, PARTITION, request } from "../world.js";
+
+const LOGIN = request("login");
+
+/** Contract cases for looking up an idempotency record. */
+export function describeHasRequest(test: ContractCase): void {
+  describe("looking up an idempotency record", () => {
+    test("finds it only under its own key and partition", async (world) => {
+      const { sessions } = world.store;
+      await world.create({ request: LOGIN });
+
+      expect(await sessions.hasRequest(PARTITION, LOGIN.key)).toBe(true);
+      expect(await sessions.hasRequest(PARTITION, request("other").key)).toBe(false);
+      expect(await sessions.hasRequest((PARTITION + 1) % PARTITION_COUNT, LOGIN.key)).toBe(false);
+    });
+
+    test("finds it for ten minutes, even after the session is revoked", async (world) => {
+      await world.revoke(await world.create({ request: LOGIN }));
+
+      await world.at(599_999);
+      expect(await world.store.sessions.hasRequest(PARTITION, LOGIN.key)).toBe(true);
+      await world.at(600_000);
+      expect(await world.store.sessions.hasRequest(PARTITION, LOGIN.key)).toBe(false);
+    });
+
+    test("appends no event and leaves the key unused", async (world) => {
+      await world.store.sessions.hasRequest(PARTITION, LOGIN.key);
+
+      expect(await world.events()).toEqual([]);
+      expect(await world.tryCreate({ request: LOGIN })).toMatchObject({ repeated: false });
+    });
+  });
+}

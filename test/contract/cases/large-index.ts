@@ -1,0 +1,321 @@
+import type { LimitAction } from "#server/session/policy.js";
+import { describe, expect } from "vitest";
+
+import {
+  type ContractCase,
+  mustBe,
+  request,
+  SUBJECT,
+  TENANT,
+  type Ticket,
+  type World,
+} from "../world.js";
+
+/** The sessions of the subject before a limit comes: more than any script looks at. */
+const MANY = 1_200;
+
+/** More than one step reads or ends, and fewer than any limit may be. */
+const SOME = 120;
+
+/** Each of these was created later than the one before. */
+const INSTANTS = 12;
+
+const UNLIMITED = { maxSessionsPerSubject: 0 };
+
+/** Contract cases for a limit that meets far more sessions than it allows. */
+export function describeLargeIndex(test: ContractCase): void {
+  describe("a limit that meets far more sessions", () => {
+    test("ends all above it, the oldest first", async (world) => {
+      const sessions = await createMany(world);
+
+      const created = await createLimited(world, "evict-oldest", { eventId: "surplus" });
+      const { events, ended } = await endings(world);
+
+      expect(places(sessions, ended)).toBe("0-1197");
+      expect(new Set(events.map(({ eventId }) => eventId)).size).toBe(MANY - 2);
+      expect(events[0]).toMatchObject({ reason: "limit-exceeded", initiatingEntity: "policy" });
+      expect(places([...sessions, created], await liveOf(world))).toBe("1198-1200");
+      expect(created.surplus + created.evicted.length).toBe(MANY - 2);
+      expect(ended.slice(-created.evicted.length)).toEqual(created.evicted);
+    });
+
+    test("ends those that were not used for longest, where the policy says so", async (world) => {
+      const sessions = await createMany(world);
+      const used = [sessions[7], sessions[600]].map((each) => each ?? expect.fail("no session"));
+      await world.at(120_000);
+      for (const session of used) await world.use(session);
+
+      const created = await createLimited(world, "evict-least-recently-used");
+
+      expect(places([...sessions, created], await liveOf(world))).toBe("7 600 1200");
+    });
+
+    test("ends them all, where the policy says so", async (world) => {
+      const sessions = await createMany(world);
+
+      const created = await createLimited(world, "evict-all");
+
+      expect(places([...sessions, created], await liveOf(world))).toBe("1200");
+    });
+
+    test("ends none where it denies", async (world) => {
+      await createMany(world);
+
+      const policy = { maxSessionsPerSubject: 3, limitAction: "deny" } as const;
+
+      expect(await world.tryCreate({ policy })).toEqual({
+        kind: "limit-reached",
+        liveSessions: MANY,
+      });
+      expect(await world.events()).toEqual([]);
+      expect(await liveOf(world)).toHaveLength(MANY);
+    });
+
+    test("is repeated as any creation", async (world) => {
+      await createMany(world);
+      const first = await createLimited(world, "evict-oldest", { request: request("login") });
+      const { ended } = await endings(world);
+
+      const again = await createLimited(world, "evict-oldest", { request: request("login") });
+
+      expect(again).toMatchObject({
+        sessionId: first.sessionId,
+        evicted: first.evicted,
+        revision: first.revision,
+        repeated: true,
+      });
+      expect((await endings(world)).ended).toHaveLength(ended.length);
+    });
+
+    test("spares the living among many that are dead", async (world) => {
+      const sessions = await createMany(world);
+      const [first] = sessions;
+      await world.revokeSubject({ exceptSessionId: first?.sessionId ?? "" });
+      await world.at(100_000);
+
+      const created = await createLimited(world, "evict-oldest");
+
+      expect(created).toMatchObject({ evicted: [], surplus: 0 });
+      expect(places([...sessions, created], await liveOf(world))).toBe("0 1200");
+    });
+
+    test("neither counts nor ends many that can be recovered", async (world) => {
+      const policy = { ...UNLIMITED, idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
+      const sessions = await createMany(world, policy);
+      const kept = sessions.slice(0, 2);
+      await world.at(50_000);
+      for (const session of kept) await world.use(session);
+      await world.at(90_000);
+
+      for (const limitAction of ["deny", "evict-oldest"] as const) {
+        const created = await createLimited(world, limitAction, { max: 4 });
+        expect(created).toMatchObject({ evicted: [], surplus: 0 });
+      }
+
+      expect(await liveOf(world)).toHaveLength(4);
+      expect(await world.outcome(sessions[5] ?? expect.fail("no session"))).toBe("expired-idle");
+      // Still in the index, so that whoever revokes the subject reaches them.
+      await world.revokeSubject();
+      expect(await world.outcome(sessions[5] ?? expect.fail("no session"))).toBe("revoked");
+    });
+  });
+  describeLargeLimit(test);
+  describeStopped(test);
+}
+
+/** A limit that is itself more than one step reads or ends. */
+function describeLargeLimit(test: ContractCase): void {
+  describe("at a large limit", () => {
+    test("EVICT_ALL ends every session and names each", async (world) => {
+      const sessions = await createMany(world, UNLIMITED, SOME);
+
+      const created = await createLimited(world, "evict-all", { max: SOME, eventId: "all" });
+      const { events, ended } = await endings(world);
+
+      expect(places(sessions, created.evicted)).toBe(`0-${SOME - 1}`);
+      expect(created.surplus).toBe(0);
+      expect(ended).toEqual(created.evicted);
+      expect(new Set(events.map(({ eventId }) => eventId)).size).toBe(SOME);
+      expect(await liveOf(world)).toEqual([created.sessionId]);
+    });
+
+    test("EVICT_LEAST_RECENTLY_USED finds the one among all", async (world) => {
+      const sessions = await createMany(world, UNLIMITED, SOME);
+      const unused = SOME - 5;
+      await world.at(120_000);
+      for (const session of sessions.toSpliced(unused, 1)) await world.use(session);
+
+      const created = await createLimited(world, "evict-least-recently-used", { max: SOME });
+
+      expect(places(sessions, created.evicted)).toBe(String(unused));
+    });
+
+    for (const limitAction of ["deny", "evict-oldest"] as const) {
+      test(`${limitAction} does not count what expired behind many that live`, async (world) => {
+        const sessions = await createMany(world, UNLIMITED, SOME);
+        await world.create({ policy: { ...UNLIMITED, idleTimeoutMs: 1_000 } });
+        await world.at(60_000);
+
+        const created = await createLimited(world, limitAction, { max: SOME + 1 });
+
+        expect(created.evicted).toEqual([]);
+        expect(places([...sessions, created], await liveOf(world))).toBe(`0-${SOME}`);
+        const policy = { maxSessionsPerSubject: SOME + 1, limitAction: "deny" } as const;
+        expect(await world.tryCreate({ policy })).toMatchObject({ liveSessions: SOME + 1 });
+      });
+    }
+
+    test("many logins at once leave as many sessions as may live", async (world) => {
+      await createMany(world, UNLIMITED, SOME);
+
+      await Promise.all(
+        Array.from({ length: 20 }, () => createLimited(world, "evict-oldest", { max: SOME })),
+      );
+
+      expect(await liveOf(world)).toHaveLength(SOME);
+      expect((await endings(world)).ended).toHaveLength(20);
+    });
+  });
+}
+
+/** A creation that stops between its steps, R5. */
+function describeStopped(test: ContractCase): void {
+  for (const [limitAction, max, left] of [
+    ["evict-oldest", 3, 3],
+    ["evict-all", SOME, 1],
+  ] as const) {
+    describe(`a creation under ${limitAction} that stops between its steps`, () => {
+      const policy = { maxSessionsPerSubject: max, limitAction };
+
+      test("is unknown once it has ended sessions, and its repeat ends the rest", async (world) => {
+        await createMany(world, UNLIMITED, SOME);
+        const login = { request: request("login"), policy };
+
+        await expect(
+          createAwaited(
+            world,
+            login,
+            afterSteps(4, () => false),
+          ),
+        ).rejects.toMatchObject({ applied: "unknown" });
+        const between = await liveOf(world);
+        await world.create(login);
+
+        expect(between.length).toBeLessThan(SOME);
+        expect(between.length).toBeGreaterThan(SOME / 2);
+        expect(await liveOf(world)).toHaveLength(left);
+      });
+
+      test("is unknown too where the store went away", async (world) => {
+        await createMany(world, UNLIMITED, SOME);
+        const isAwaited = afterSteps(4, () => {
+          world.store.close().catch(() => undefined);
+          return true;
+        });
+
+        await expect(createAwaited(world, { policy }, isAwaited)).rejects.toMatchObject({
+          applied: "unknown",
+        });
+      });
+    });
+  }
+
+  test("a creation that only cleared away before it stopped was not applied", async (world) => {
+    await createMany(world, { ...UNLIMITED, idleTimeoutMs: 1_000 }, SOME);
+    await world.at(60_000);
+
+    const stopped = createAwaited(world, { policy: { maxSessionsPerSubject: 3 } }, () => false);
+
+    await expect(stopped).rejects.toMatchObject({ applied: "no" });
+  });
+
+  test("a creation that ended sessions before it was refused is unknown", async (world) => {
+    await createMany(world, UNLIMITED, SOME);
+    for (let count = 0; count < 20; count += 1)
+      await world.create({ subject: "bob", policy: UNLIMITED });
+    const login = { tenantSessionsMax: 16, policy: { maxSessionsPerSubject: 3 } };
+
+    await expect(world.tryCreate(login)).rejects.toMatchObject({ applied: "unknown" });
+    expect(await world.tryCreate(login)).toEqual({ kind: "tenant-full" });
+  });
+}
+
+async function createAwaited(
+  world: World,
+  overrides: Parameters<World["createCommand"]>[0],
+  isAwaited: () => boolean,
+) {
+  return await world.store.sessions.create(world.createCommand(overrides), isAwaited);
+}
+
+/** Answers as asked from the end of a step on, and true before. */
+function afterSteps(steps: number, answer: () => boolean): () => boolean {
+  let taken = 0;
+  return () => {
+    taken += 1;
+    return taken < steps || answer();
+  };
+}
+
+/** A subject's many sessions, oldest first. */
+async function createMany(
+  world: World,
+  policy: object = UNLIMITED,
+  count = MANY,
+): Promise<readonly Ticket[]> {
+  const sessions: Ticket[] = [];
+  for (let instant = 0; instant < INSTANTS; instant += 1) {
+    await world.at(instant * 1_000);
+    const created = await Promise.all(
+      Array.from({ length: count / INSTANTS }, () => world.create({ policy })),
+    );
+    sessions.push(...created.toSorted((a, b) => (a.sessionId < b.sessionId ? -1 : 1)));
+  }
+  await world.at(INSTANTS * 1_000);
+  return sessions;
+}
+
+async function createLimited(
+  world: World,
+  limitAction: LimitAction,
+  { max = 3, ...overrides }: Parameters<World["tryCreate"]>[0] & { readonly max?: number } = {},
+) {
+  const policy = { maxSessionsPerSubject: max, limitAction };
+  return mustBe(await world.tryCreate({ ...overrides, policy }), "created");
+}
+
+/** The events since the test began, and the sessions that they ended. */
+async function endings(world: World) {
+  const events = await world.events();
+  const ended = events.map(({ target }) => (target.kind === "session" ? target.sessionId : ""));
+  return { events, ended };
+}
+
+async function liveOf(world: World): Promise<readonly string[]> {
+  const live: string[] = [];
+  let after;
+  do {
+    const query = { tenantId: TENANT, subject: SUBJECT, limit: 500, after };
+    const page = await world.store.sessions.list(query);
+    live.push(...idsOf(page.records));
+    after = page.next;
+  } while (after !== undefined);
+  return live;
+}
+
+/** The places of ids among sessions, in order, such as "0-3 7": a list of 1,200 ids says nothing. */
+function places(sessions: readonly { readonly sessionId: string }[], ids: readonly string[]) {
+  const known = new Map(sessions.map(({ sessionId }, place) => [sessionId, place]));
+  const ranges: [first: number, last: number][] = [];
+  for (const id of ids) {
+    const place = known.get(id) ?? -1;
+    const range = ranges.at(-1);
+    if (range?.[1] === place - 1) range[1] = place;
+    else ranges.push([place, place]);
+  }
+  return ranges.map(([first, last]) => (first === last ? first : `${first}-${last}`)).join(" ");
+}
+
+function idsOf(sessions: readonly { readonly sessionId: string }[]): readonly string[] {
+  return sessions.map(({ sessionId }) => sessionId);
+}

@@ -1,0 +1,176 @@
+import type { ListCursor } from "#server/store/commands/list-sessions.js";
+import type { SessionRecord } from "#server/store/commands/session-record.js";
+import { describe, expect } from "vitest";
+
+import { type ContractCase, START_MS, SUBJECT, TENANT, type World } from "../world.js";
+
+/** Contract cases for listing a subject's sessions. */
+export function describeList(test: ContractCase): void {
+  describe("a list", () => {
+    test("shows the live sessions of one subject, oldest first", async (world) => {
+      const sessions = await createMany(world, 3);
+      await world.create({ subject: "bob" });
+      await world.create({ tenantId: "umbrella" });
+      await world.revoke(sessions[1] ?? expect.fail("no session"));
+
+      const listed = await listAll(world, 10);
+
+      expect(listed.map(({ sessionId }) => sessionId)).toEqual([
+        sessions[0]?.sessionId,
+        sessions[2]?.sessionId,
+      ]);
+      expect(listed[0]).toEqual(
+        await world.store.sessions.read(sessions[0]?.sessionId ?? expect.fail("no session")),
+      );
+    });
+
+    test("leaves out what has expired or is under a cutoff", async (world) => {
+      // Without a limit a creation does not walk the index, so nothing leaves it.
+      const policy = { maxSessionsPerSubject: 0 };
+      await world.create({ policy });
+      await world.revokeSubject();
+      await world.create({ policy: { ...policy, idleTimeoutMs: 1_000 } });
+      const live = await world.create({ policy });
+      await world.at(1_000);
+
+      expect((await listAll(world, 10)).map(({ sessionId }) => sessionId)).toEqual([
+        live.sessionId,
+      ]);
+    });
+
+    test("of a subject without sessions is empty and complete", async (world) => {
+      expect(
+        await world.store.sessions.list({
+          tenantId: TENANT,
+          subject: SUBJECT,
+          limit: 1,
+          after: undefined,
+        }),
+      ).toEqual({ records: [], next: undefined });
+    });
+
+    for (const limit of [1, 2, 3, 7, 8, 100]) {
+      test(`in pages of ${limit} shows each session once`, async (world) => {
+        const sessions = await createMany(world, 7);
+
+        const listed = await listAll(world, limit);
+
+        expect(listed.map(({ sessionId }) => sessionId)).toEqual(
+          sessions.map(({ sessionId }) => sessionId),
+        );
+      });
+    }
+
+    test("in pages shows sessions of the same instant once each", async (world) => {
+      const sessions = [];
+      for (let count = 0; count < 7; count += 1) {
+        sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
+      }
+
+      const listed = await listAll(world, 2);
+
+      expect(listed.map(({ sessionId }) => sessionId)).toEqual(
+        sessions.map(({ sessionId }) => sessionId).toSorted(),
+      );
+    });
+
+    test("goes on after a cursor whose session has ended", async (world) => {
+      const sessions = await createMany(world, 4);
+      const page = await world.store.sessions.list({
+        tenantId: TENANT,
+        subject: SUBJECT,
+        limit: 2,
+        after: undefined,
+      });
+      await world.revoke(sessions[1] ?? expect.fail("no session"));
+
+      const rest = await listAll(world, 2, page.next);
+
+      expect(rest.map(({ sessionId }) => sessionId)).toEqual(
+        sessions.slice(2).map(({ sessionId }) => sessionId),
+      );
+    });
+
+    test("goes on among many of one instant after a cursor whose session has ended", async (world) => {
+      const policy = { maxSessionsPerSubject: 0 };
+      const created = await Promise.all(
+        Array.from({ length: 1_200 }, () => world.create({ policy })),
+      );
+      const ids = created.map(({ sessionId }) => sessionId).toSorted();
+      await world.revoke({ sessionId: ids[1_100] ?? expect.fail("no session") });
+
+      const rest = await listAll(world, 50, {
+        createdAtMs: START_MS,
+        sessionId: ids[1_100] ?? "",
+      });
+
+      expect(rest.map(({ sessionId }) => sessionId)).toEqual(ids.slice(1_101));
+    });
+
+    test("goes on after a cursor whose session waits to be recovered since", async (world) => {
+      const policy = { idleTimeoutMs: 10_000, recoveryWindowMs: 3_600_000 };
+      const first = await world.create({ policy });
+      await world.at(1);
+      const second = await world.create();
+      await world.at(10_000);
+      const third = await world.create();
+
+      const rest = await listAll(world, 1, { createdAtMs: START_MS, ...first });
+
+      expect(await world.outcome(first)).toBe("expired-idle");
+      expect(rest.map(({ sessionId }) => sessionId)).toEqual([second.sessionId, third.sessionId]);
+    });
+
+    test("shows what was there throughout, whatever is created between its pages", async (world) => {
+      const sessions = await createMany(world, 4);
+      const page = await world.store.sessions.list({
+        tenantId: TENANT,
+        subject: SUBJECT,
+        limit: 2,
+        after: undefined,
+      });
+      await world.at(60_000);
+      const later = await world.create({ policy: { maxSessionsPerSubject: 0 } });
+
+      const rest = await listAll(world, 2, page.next);
+
+      expect([...page.records, ...rest].map(({ sessionId }) => sessionId)).toEqual(
+        [...sessions, later].map(({ sessionId }) => sessionId),
+      );
+    });
+  });
+}
+
+/** Sessions a second apart, under a policy without limit. */
+async function createMany(
+  world: World,
+  count: number,
+): Promise<readonly { readonly sessionId: string }[]> {
+  const sessions = [];
+  for (let number = 0; number < count; number += 1) {
+    await world.at(number * 1_000);
+    sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
+  }
+  return sessions;
+}
+
+async function listAll(
+  world: World,
+  limit: number,
+  after?: ListCursor,
+): Promise<readonly SessionRecord[]> {
+  const records: SessionRecord[] = [];
+  let cursor = after;
+  do {
+    const page = await world.store.sessions.list({
+      tenantId: TENANT,
+      subject: SUBJECT,
+      limit,
+      after: cursor,
+    });
+    expect(page.records.length).toBeLessThanOrEqual(limit);
+    records.push(...page.records);
+    cursor = page.next;
+  } while (cursor !== undefined);
+  return records;
+}

@@ -1,0 +1,114 @@
+import type { PartitionSize } from "#server/store/store-measure.js";
+import { describe, expect } from "vitest";
+
+import { AUDIT } from "../trail.js";
+import { type ContractCase, PARTITION, type World } from "../world.js";
+
+/** Contract cases for measuring a partition, for metrics. */
+export function describeMeasure(test: ContractCase): void {
+  async function measured(world: World): Promise<PartitionSize> {
+    const sizes = await world.store.measure();
+    return sizes.find((each) => each.partition === PARTITION) ?? expect.fail("it is missing");
+  }
+
+  async function size(
+    world: World,
+  ): Promise<
+    Pick<PartitionSize, "liveSessions" | "keptSessions" | "expiredSessions" | "logEvents">
+  > {
+    const { liveSessions, keptSessions, expiredSessions, logEvents } = await measured(world);
+    return { liveSessions, keptSessions, expiredSessions, logEvents };
+  }
+
+  const nothing = { liveSessions: 0, keptSessions: 0, expiredSessions: 0, logEvents: 0 };
+
+  describe("measure", () => {
+    test("tells all sixteen partitions, empty ones too", async (world) => {
+      const sizes = await world.store.measure();
+
+      expect(sizes.map(({ partition }) => partition)).toEqual([...Array(16).keys()]);
+      expect(await size(world)).toEqual(nothing);
+    });
+
+    test("tells how far the time is ahead of a clock that was set back", async (world) => {
+      await world.head();
+      await world.at(-3_600_000);
+
+      // On Redis the machine's clock is the real one, and far more behind than that.
+      expect((await measured(world)).aheadMs).toBeGreaterThanOrEqual(3_600_000);
+    });
+
+    test(
+      "tells how much of the audit trail there is, its age, and what made room",
+      async (world) => {
+        const empty = { entries: 0, oldestAgeMs: 0, displaced: 0, missed: 0 };
+        expect((await measured(world)).audit).toEqual([
+          { stream: "audit", ...empty },
+          { stream: "denied", ...empty },
+          { stream: "expired", ...empty },
+        ]);
+        for (const at of [0, 1_000, 2_000, 3_000]) {
+          await world.at(at);
+          await world.create({ subject: "", audit: AUDIT });
+        }
+
+        expect((await measured(world)).audit[0]).toEqual({
+          ...{ stream: "audit", entries: 3 },
+          ...{ oldestAgeMs: 2_000, displaced: 1, missed: 0 },
+        });
+      },
+      { auditLength: 3 },
+    );
+
+    test("counts a session as live, and once it is revoked as kept", async (world) => {
+      const session = await world.create();
+      expect(await size(world)).toEqual({ ...nothing, liveSessions: 1, keptSessions: 1 });
+
+      await world.revoke(session);
+
+      expect(await size(world)).toEqual({ ...nothing, keptSessions: 1, logEvents: 1 });
+    });
+
+    test("counts a second end of the same session as nothing", async (world) => {
+      const session = await world.create();
+      await world.revoke(session);
+      await world.revoke(session);
+
+      expect(await size(world)).toMatchObject({ liveSessions: 0, expiredSessions: 0 });
+    });
+
+    test("counts an expiry when it is written, once", async (world) => {
+      await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
+
+      await world.at(60_000);
+      expect(await size(world)).toMatchObject({ liveSessions: 1, expiredSessions: 0 });
+      await world.store.sessions.reap(PARTITION, 100);
+      expect(await size(world)).toMatchObject({ liveSessions: 0, expiredSessions: 1 });
+      await world.at(70_000);
+      await world.store.sessions.reap(PARTITION, 100);
+
+      expect(await size(world)).toEqual({ ...nothing, expiredSessions: 1 });
+    });
+
+    test("counts an expiry that was never written when its record goes", async (world) => {
+      await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
+
+      await world.at(70_000);
+      await world.store.sessions.reap(PARTITION, 100);
+
+      expect(await size(world)).toEqual({ ...nothing, expiredSessions: 1 });
+    });
+
+    test("counts what a cutoff ended as no expiry", async (world) => {
+      await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
+      await world.revokeSubject();
+
+      await world.at(70_000);
+      await world.store.sessions.reap(PARTITION, 100);
+      await world.at(80_000);
+      await world.store.sessions.reap(PARTITION, 100);
+
+      expect(await size(world)).toMatchObject({ liveSessions: 0, expiredSessions: 0 });
+    });
+  });
+}

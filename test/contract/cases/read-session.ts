@@ -1,0 +1,60 @@
+import { describe, expect } from "vitest";
+
+import { type ContractCase, freshDigest, START_MS, TENANT } from "../world.js";
+
+/** Contract cases for reading one record. */
+export function describeRead(test: ContractCase): void {
+  describe("a read", () => {
+    test("of an unknown id finds nothing", async (world) => {
+      expect(await world.store.sessions.read(world.createCommand().sessionId)).toBeUndefined();
+    });
+
+    test("under the condition of a recovery token finds that session alone", async (world) => {
+      const recoveryDigest = freshDigest();
+      const { sessionId } = await world.create({ recoveryDigest });
+      const other = await world.create();
+
+      const asked = [
+        { recoveryDigest },
+        { recoveryDigest, tenantIds: [TENANT] },
+        { recoveryDigest, tenantIds: ["globex"] },
+        { recoveryDigest: freshDigest() },
+      ].map((precondition) => world.store.sessions.read(sessionId, precondition));
+
+      expect((await Promise.all(asked)).map((record) => record !== undefined)).toEqual([
+        true,
+        true,
+        false,
+        false,
+      ]);
+      expect(await world.store.sessions.read(other.sessionId, { recoveryDigest })).toBeUndefined();
+    });
+
+    test("is no use of the session", async (world) => {
+      const session = await world.create();
+      await world.at(120_000);
+
+      const record = await world.store.sessions.read(session.sessionId);
+
+      expect(record).toMatchObject({ lastSeenAtMs: START_MS, nowMs: START_MS + 120_000 });
+      expect((await world.validate(session)).record?.lastSeenAtMs).toBe(START_MS);
+    });
+
+    test("shows a session under a cutoff as revoked, with the cutoff's reason", async (world) => {
+      const session = await world.create();
+      await world.at(1_000);
+      await world.revokeSubject();
+      await world.at(2_000);
+
+      expect(await world.store.sessions.read(session.sessionId)).toMatchObject({
+        state: "revoked",
+        end: {
+          reason: "admin",
+          initiatingEntity: "admin",
+          reasonUser: "Signed out by support",
+          atMs: START_MS + 1_000,
+        },
+      });
+    });
+  });
+}

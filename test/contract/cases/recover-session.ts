@@ -1,0 +1,484 @@
+import type { CreateCommand, CreateResult } from "#server/store/commands/create-session.js";
+import { describe, expect } from "vitest";
+
+import {
+  type ContractCase,
+  freshDigest,
+  mustBe,
+  PARTITION,
+  request,
+  START_MS,
+  SUBJECT,
+  TENANT,
+  type Ticket,
+  type World,
+} from "../world.js";
+
+const IDLE_MS = 60_000;
+const WINDOW_MS = 3_600_000;
+const ABSOLUTE_MS = 12 * 3_600_000;
+const POLICY = {
+  idleTimeoutMs: IDLE_MS,
+  absoluteTimeoutMs: ABSOLUTE_MS,
+  recoveryWindowMs: WINDOW_MS,
+  retentionMs: 10_000,
+};
+
+/** A session with the digest of its recovery token. */
+interface Recoverable extends Ticket {
+  readonly recoveryDigest: string;
+}
+
+type Overrides = Parameters<World["tryCreate"]>[0];
+type Created = Extract<CreateResult, { kind: "created" }>;
+
+/** Continuing a session that ended by idleness: a creation that names it. */
+export function describeRecover(test: ContractCase): void {
+  async function create(
+    world: World,
+    { policy, ...overrides }: NonNullable<Overrides> = {},
+  ): Promise<Created & Recoverable> {
+    const recoveryDigest = freshDigest();
+    const given = { ...overrides, policy: { ...POLICY, ...policy }, recoveryDigest };
+    return { ...(await world.create(given)), recoveryDigest };
+  }
+
+  async function tryRecover(
+    world: World,
+    { sessionId, recoveryDigest }: Recoverable,
+    { policy, ...overrides }: NonNullable<Overrides> = {},
+  ): Promise<CreateResult> {
+    return await world.tryCreate({
+      recovers: { sessionId, recoveryDigest },
+      recoveryDigest: freshDigest(),
+      ...overrides,
+      policy: { ...POLICY, ...policy },
+    });
+  }
+
+  async function recover(
+    world: World,
+    former: Recoverable,
+    overrides: Partial<Omit<CreateCommand, "policy">> = {},
+  ): Promise<Created & Recoverable> {
+    const recoveryDigest = freshDigest();
+    const result = await tryRecover(world, former, { ...overrides, recoveryDigest });
+    return { ...mustBe(result, "created"), recoveryDigest };
+  }
+
+  async function reap(world: World): Promise<void> {
+    while ((await world.store.sessions.reap(PARTITION, 1_000)) > 0) {
+      // Until nothing is due.
+    }
+  }
+
+  describe("a recovery", () => {
+    test("for another client is shown as ended where a cutoff of that client covers it", async (world) => {
+      const former = await create(world);
+      await world.revokeTenant({ clientId: "app" });
+      await world.at(IDLE_MS);
+
+      expect((await recover(world, former, { clientId: "app" })).record.state).toBe("revoked");
+    });
+
+    test("makes a new session, and ends the old one with an event in the same step", async (world) => {
+      const former = await create(world);
+      await world.at(IDLE_MS);
+
+      const heir = await recover(world, former, { eventId: "a-recovery" });
+
+      const end = { reason: "replaced", initiatingEntity: "system", atMs: START_MS + IDLE_MS };
+      expect(heir.sessionId).not.toBe(former.sessionId);
+      expect(await world.outcome(heir)).toBe("valid");
+      expect(await world.validate(former)).toMatchObject({ outcome: "rotated", end });
+      expect(heir.record.issued).toEqual(former.record.issued);
+      expect(await world.events()).toMatchObject([
+        {
+          revision: heir.revision,
+          eventId: "a-recovery.0",
+          kind: "revoked",
+          reason: "replaced",
+          target: { kind: "session", sessionId: former.sessionId },
+        },
+      ]);
+    });
+
+    test("makes nothing younger: creation, authentication and absolute deadline stay", async (world) => {
+      const checked = { aal: 1, amr: ["pwd"], authenticationAgeMs: 5_000 };
+      const former = await create(world, { checked });
+      await world.at(IDLE_MS);
+
+      const heir = await recover(world, former, {
+        checked: { ...checked, authenticationAgeMs: 0 },
+      });
+
+      expect(heir.record).toMatchObject({
+        state: "active",
+        createdAtMs: START_MS,
+        lastSeenAtMs: START_MS + IDLE_MS,
+        absoluteDeadlineMs: START_MS + ABSOLUTE_MS,
+        version: 1,
+      });
+      expect((await world.validate(heir)).authenticatedAtMs).toBe(START_MS - 5_000);
+    });
+
+    test("takes over a shorter absolute timeout that its policy has by now", async (world) => {
+      const former = await create(world);
+      await world.at(IDLE_MS);
+
+      const policy = { absoluteTimeoutMs: 120_000 };
+      const heir = mustBe(await tryRecover(world, former, { policy }), "created");
+
+      expect(heir.record.absoluteDeadlineMs).toBe(START_MS + IDLE_MS + 120_000);
+    });
+
+    for (const [offsetMs, kind] of [
+      [IDLE_MS - 1, "unrecoverable"],
+      [IDLE_MS, "created"],
+      [IDLE_MS + WINDOW_MS - 1, "created"],
+      [IDLE_MS + WINDOW_MS, "unrecoverable"],
+    ] as const) {
+      test(`${offsetMs - IDLE_MS} ms after the idle deadline is ${kind}`, async (world) => {
+        const former = await create(world);
+        await world.at(offsetMs);
+
+        const result = await tryRecover(world, former);
+
+        expect(result.kind).toBe(kind);
+        if (result.kind === "unrecoverable") {
+          expect(result.outcome).toBe(offsetMs < IDLE_MS ? "valid" : "expired-idle");
+        }
+      });
+    }
+
+    test("is refused past the absolute deadline, although idleness came first", async (world) => {
+      const former = await create(world, { policy: { absoluteTimeoutMs: 2 * IDLE_MS } });
+      await world.at(2 * IDLE_MS);
+
+      expect(await tryRecover(world, former)).toMatchObject({ outcome: "expired-absolute" });
+    });
+
+    test("is refused where the session was created without a window", async (world) => {
+      const former = await create(world, { policy: { recoveryWindowMs: 0 } });
+      await world.at(IDLE_MS);
+
+      expect(await tryRecover(world, former)).toMatchObject({
+        kind: "unrecoverable",
+        outcome: "expired-idle",
+        end: { atMs: START_MS + IDLE_MS },
+      });
+    });
+
+    for (const [name, revoke] of [
+      ["the session", async (world: World, ticket: Ticket) => await world.revoke(ticket)],
+      ["its subject", async (world: World) => await world.revokeSubject()],
+      [
+        "its device",
+        async (world: World) => await world.store.sessions.revokeDevice(world.deviceCommand()),
+      ],
+      ["its tenant", async (world: World) => await world.revokeTenant()],
+      ["its client", async (world: World) => await world.revokeTenant({ clientId: "web" })],
+      [
+        "what was created before",
+        async (world: World) => await world.revokeTenant({ createdBeforeMs: START_MS + 1 }),
+      ],
+      ["everybody", async (world: World) => await world.revokeScope({ kind: "all" })],
+    ] as const) {
+      for (const [when, atMs] of [
+        ["before", IDLE_MS - 1],
+        ["after", IDLE_MS + 1],
+      ] as const) {
+        test(`is refused where ${name} was revoked ${when} the idle deadline`, async (world) => {
+          const former = await create(world);
+          await world.at(atMs);
+          await revoke(world, former);
+          await world.at(IDLE_MS + 2);
+
+          expect(await tryRecover(world, former)).toMatchObject({
+            kind: "unrecoverable",
+            outcome: "revoked",
+            end: { reason: "admin" },
+          });
+        });
+      }
+
+      test(`lets its session end where ${name} is revoked afterwards`, async (world) => {
+        const former = await create(world);
+        await world.at(IDLE_MS);
+        const heir = await recover(world, former);
+
+        await revoke(world, former);
+
+        expect(await world.outcome(heir)).toBe("revoked");
+      });
+    }
+
+    test("by 16 at once lets one through", async (world) => {
+      const former = await create(world);
+      await world.at(IDLE_MS);
+
+      const results = await Promise.all(
+        Array.from({ length: 16 }, () => tryRecover(world, former)),
+      );
+
+      const refused = results.filter(({ kind }) => kind !== "created");
+      expect(refused).toHaveLength(15);
+      for (const result of refused) {
+        expect(result).toMatchObject({ kind: "unrecoverable", outcome: "rotated" });
+      }
+      expect(await world.events()).toHaveLength(1);
+    });
+
+    test("that is repeated has the same result, until its session has moved on", async (world) => {
+      const former = await create(world);
+      await world.at(IDLE_MS);
+      const first = await recover(world, former, { request: request("a") });
+
+      const repeats = await Promise.all(
+        Array.from({ length: 16 }, () => recover(world, former, { request: request("a") })),
+      );
+
+      for (const { sessionId, nonce, tokenDigest, revision, repeated } of repeats) {
+        expect({ sessionId, nonce, tokenDigest, revision, repeated }).toEqual({
+          sessionId: first.sessionId,
+          nonce: first.nonce,
+          tokenDigest: first.tokenDigest,
+          revision: first.revision,
+          repeated: true,
+        });
+      }
+      await world.revoke(first);
+      expect(await tryRecover(world, former, { request: request("a") })).toEqual({
+        kind: "superseded",
+        sessionId: first.sessionId,
+      });
+      expect(await tryRecover(world, former, { request: request("b") })).toMatchObject({
+        outcome: "rotated",
+      });
+    });
+
+    for (const [name, lateMs, outcome] of [
+      ["less than 30 s", 29_999, "rotated"],
+      ["30 s", 30_000, "revoked"],
+    ] as const) {
+      test(`with a token that was spent ${name} ago is ${outcome}`, async (world) => {
+        const former = await create(world);
+        await world.at(IDLE_MS);
+        const second = await recover(world, former);
+        await world.at(2 * IDLE_MS);
+        const third = await recover(world, second);
+        await world.at(2 * IDLE_MS + lateMs);
+
+        const refusal = mustBe(await tryRecover(world, second), "unrecoverable");
+
+        const isReuse = outcome === "revoked";
+        const reason = isReuse ? "token-reuse" : "replaced";
+        expect(refusal).toMatchObject({ outcome, end: { reason } });
+        expect(refusal.revision).toEqual(isReuse ? await world.head() : undefined);
+        expect(await world.outcome(third)).toBe(isReuse ? "revoked" : "valid");
+        expect(await world.events()).toHaveLength(isReuse ? 3 : 2);
+        // A second attempt ends nothing again.
+        await tryRecover(world, second);
+        expect(await world.events()).toHaveLength(isReuse ? 3 : 2);
+      });
+    }
+
+    test("finds no session by another token, tenant or subject", async (world) => {
+      const former = await create(world);
+      await world.at(IDLE_MS);
+
+      const refusals = [
+        await tryRecover(world, { ...former, recoveryDigest: freshDigest() }),
+        await tryRecover(world, { ...former, recoveryDigest: former.tokenDigest }),
+        await tryRecover(world, { ...former, sessionId: world.createCommand().sessionId }),
+        await tryRecover(world, former, { tenantId: "globex" }),
+        await tryRecover(world, former, { subject: "bob" }),
+        await tryRecover(world, former, { subject: "" }),
+      ];
+
+      for (const refusal of refusals) {
+        expect(refusal).toEqual({
+          kind: "unrecoverable",
+          outcome: "not-found",
+          end: undefined,
+          revision: undefined,
+        });
+      }
+      expect(await world.events()).toEqual([]);
+      expect((await recover(world, former)).kind).toBe("created");
+    });
+
+    test("of an anonymous session is one too", async (world) => {
+      const former = await create(world, { subject: "" });
+      await world.at(IDLE_MS);
+
+      const heir = await recover(world, former, { subject: "" });
+      await world.revoke(former);
+
+      expect(await world.outcome(heir)).toBe("revoked");
+    });
+
+    test("takes the token of the last rotation alone", async (world) => {
+      const former = await create(world);
+      const recoveryDigest = freshDigest();
+      await world.rotate(former, "periodic", { recoveryDigest });
+      await world.at(IDLE_MS);
+
+      expect(await tryRecover(world, former)).toMatchObject({ outcome: "not-found" });
+      expect((await recover(world, { ...former, recoveryDigest })).kind).toBe("created");
+    });
+
+    test("leaves an entry of its own in the audit trail, and one of the end", async (world) => {
+      const former = await create(world);
+      await world.at(IDLE_MS);
+      const audit = { method: "coatcheck.v1.SessionService/RecoverSession", caller: "orders" };
+
+      const heir = await recover(world, former, { audit, eventId: "a-recovery" });
+
+      const read = { partition: PARTITION, stream: "audit", before: undefined, limit: 10 } as const;
+      const whose = { ...audit, tenantId: TENANT, subject: SUBJECT };
+      expect((await world.store.audit.read(read)).entries).toMatchObject([
+        { ...whose, eventId: "a-recovery", sessionId: heir.sessionId },
+        { ...whose, eventId: "a-recovery.0", sessionId: former.sessionId, reason: "replaced" },
+      ]);
+    });
+  });
+
+  describe("a recovered session", () => {
+    test("ends with each id that it had before, however many, and is named", async (world) => {
+      for (const named of [0, 1, 2, 3]) {
+        const line = [await create(world)];
+        const startMs = named * 10 * IDLE_MS;
+        for (const turn of [1, 2, 3]) {
+          await world.at(startMs + turn * IDLE_MS);
+          line.push(await recover(world, line.at(-1) ?? expect.fail()));
+        }
+        const [newest, session] = [line[3], line[named]];
+        if (newest === undefined || session === undefined) throw new Error("nothing was created");
+
+        const revoked = mustBe(await world.revoke(session), "revoked");
+
+        expect(revoked.recoveredAs).toBe(named === 3 ? undefined : newest.sessionId);
+        expect((await world.validate(newest)).end?.reason).toBe("admin");
+        expect((await world.events()).at(-1)).toMatchObject({
+          revision: revoked.revision,
+          target: { kind: "session", sessionId: newest.sessionId },
+        });
+        expect(await world.revoke(session)).toMatchObject({
+          kind: "already-revoked",
+          revision: revoked.revision,
+        });
+        await world.at(startMs + 10 * IDLE_MS);
+      }
+    });
+
+    test("ends by a token of before, and a repeat of that tells the same", async (world) => {
+      const former = await create(world);
+      await world.at(IDLE_MS);
+      const heir = await recover(world, former);
+      const logout = { presentedDigest: former.tokenDigest, request: request("logout") };
+
+      const revoked = await world.revoke(former, logout);
+
+      expect(revoked).toMatchObject({ kind: "revoked", recoveredAs: heir.sessionId });
+      expect(await world.revoke(former, logout)).toEqual(revoked);
+      expect(await world.outcome(heir)).toBe("revoked");
+      expect(await world.revoke(former, { presentedDigest: freshDigest() })).toEqual({
+        kind: "not-found",
+      });
+    });
+
+    test("keeps the records of before for as long as its own, and no longer", async (world) => {
+      const first = await create(world);
+      await world.at(IDLE_MS);
+      const second = await recover(world, first);
+      await world.at(2 * IDLE_MS);
+      const third = await recover(world, second);
+      for (const turn of [2.5, 3, 3.5, 4]) {
+        await world.at(turn * IDLE_MS);
+        await reap(world);
+        await world.use(third);
+      }
+
+      const { recoveredAs } = mustBe(await world.revoke(first), "revoked");
+
+      expect(recoveredAs).toBe(third.sessionId);
+      await world.at(4 * IDLE_MS + POLICY.retentionMs - 1);
+      await reap(world);
+      expect(await world.state(first)).toBe("revoked");
+      // Those of before are looked at again at the deadline that the last one had.
+      await world.at(5 * IDLE_MS);
+      await reap(world);
+      expect(await Promise.all([first, second, third].map((each) => world.state(each)))).toEqual([
+        "gone",
+        "gone",
+        "gone",
+      ]);
+    });
+
+    test("does not escape a revocation of its device that is under way", async (world) => {
+      const device = { id: "phone", ipAddress: "", userAgent: "" };
+      const unlimited = { maxSessionsPerSubject: 0 };
+      const former = await create(world, { device, policy: unlimited });
+      await world.at(IDLE_MS);
+      // A creation lets it wait at the end of the index, behind all of these.
+      for (let count = 0; count < 120; count += 1) {
+        await create(world, { policy: { maxSessionsPerSubject: 500 } });
+      }
+      const first = mustBe(
+        await world.store.sessions.revokeDevice(world.deviceCommand({ deviceId: "phone" })),
+        "progress",
+      );
+      const heir = mustBe(
+        await tryRecover(world, former, { device, policy: unlimited }),
+        "created",
+      );
+
+      const { progress } = first;
+      const last = await world.store.sessions.revokeDevice(
+        world.deviceCommand({ deviceId: "phone", progress }),
+      );
+
+      expect([first.finished, mustBe(last, "progress").finished]).toEqual([false, true]);
+      expect(await world.outcome(heir)).toBe("revoked");
+    });
+
+    test("counts once for its subject, its tenant and a revocation", async (world) => {
+      const policy = { maxSessionsPerSubject: 1 };
+      let session = await create(world, { policy });
+      for (const turn of [1, 2, 3]) {
+        await world.at(turn * IDLE_MS);
+        // A tenant of 16 may have one session here.
+        session = await recover(world, session, { tenantSessionsMax: 16 });
+      }
+
+      expect(mustBe(await world.revokeSubject(), "revoked").countEstimate).toBe(1);
+      const scope = { kind: "subject", tenantId: TENANT, subject: SUBJECT } as const;
+      expect(
+        await world.revokeScope({ ...scope, exceptSessionId: undefined, ifAny: true }),
+      ).toEqual({
+        kind: "no-sessions",
+      });
+      expect((await world.tryCreate({ tenantSessionsMax: 16 })).kind).toBe("created");
+    });
+
+    test("needs a place among its subject's sessions", async (world) => {
+      const former = await create(world);
+      await world.at(IDLE_MS);
+      const later = await create(world, { policy: { maxSessionsPerSubject: 1 } });
+
+      const denied = { maxSessionsPerSubject: 1, limitAction: "deny" } as const;
+      expect(await tryRecover(world, former, { policy: denied })).toMatchObject({
+        kind: "limit-reached",
+        liveSessions: 1,
+      });
+      const heir = mustBe(
+        await tryRecover(world, former, { policy: { maxSessionsPerSubject: 1 } }),
+        "created",
+      );
+
+      expect(heir.evicted).toEqual([later.sessionId]);
+      expect(await world.outcome(heir)).toBe("valid");
+    });
+  });
+}

@@ -1,0 +1,46 @@
+import { describe, expect } from "vitest";
+
+import { type ContractCase, START_MS } from "../world.js";
+
+const BYTES = {
+  // They begin as encrypted ones do.
+  facts: Buffer.from([0xc2, 0x3e, 0, 255]),
+  history: [{ version: 1, updatedAtMs: START_MS, facts: Buffer.from([0, 10, 255]) }],
+};
+
+/** Rewrites of the bytes of a record. */
+export function describeRewrite(test: ContractCase): void {
+  describe("a rewrite", () => {
+    test("replaces facts and history of an ended session too, and nothing else", async (world) => {
+      const { sessions } = world.store;
+      const session = await world.create();
+      const { sessionId } = session;
+      await world.update(session, { historyVersions: 1 });
+      await world.revoke(session);
+      await world.at(1_000);
+      const [before, events] = [await sessions.read(sessionId), await world.events()];
+
+      expect(await sessions.rewrite({ sessionId, expectedVersion: 2, ...BYTES })).toBe("rewritten");
+
+      expect(await sessions.read(sessionId, undefined, { history: true })).toEqual({
+        ...before,
+        ...BYTES,
+      });
+      expect(await world.events()).toEqual(events);
+    });
+
+    test("undoes no update and makes no record", async (world) => {
+      const { sessions } = world.store;
+      const session = await world.create();
+      await world.update(session);
+
+      for (const { sessionId } of [session, world.createCommand()]) {
+        const before = await sessions.read(sessionId);
+        expect(await sessions.rewrite({ sessionId, expectedVersion: 1, ...BYTES })).toBe(
+          "overtaken",
+        );
+        expect(await sessions.read(sessionId)).toEqual(before);
+      }
+    });
+  });
+}

@@ -1,0 +1,76 @@
+import { SHIPPED_POLICIES } from "#server/session/shipped-policies.js";
+import { describe, expect } from "vitest";
+
+import type { ContractCase, World } from "../world.js";
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const DAY_MS = 24 * HOUR_MS;
+
+/** The longest that a session may last, and go without activity, by NIST SP 800-63B-4. */
+const NIST = {
+  AAL1: { overallMs: 30 * DAY_MS, inactivityMs: undefined },
+  AAL2: { overallMs: DAY_MS, inactivityMs: HOUR_MS },
+  AAL3: { overallMs: 12 * HOUR_MS, inactivityMs: 15 * MINUTE_MS },
+} as const;
+
+/** The level whose timeouts each shipped policy keeps. */
+const LEVELS = {
+  default: "AAL2",
+  anonymous: "AAL2",
+  web: "AAL2",
+  "remember-me": "AAL1",
+  banking: "AAL3",
+} as const satisfies Readonly<Record<string, keyof typeof NIST>>;
+
+/** The timeouts of the shipped policies, as sessions meet them (S-07). */
+export function describeShippedPolicies(test: ContractCase): void {
+  describe("the shipped policies", () => {
+    test("are all held to a level of NIST", () => {
+      expect(Object.keys(LEVELS)).toEqual([...SHIPPED_POLICIES.keys()]);
+      return Promise.resolve();
+    });
+
+    for (const [name, level] of Object.entries(LEVELS)) {
+      const { overallMs, inactivityMs } = NIST[level];
+      const policy = SHIPPED_POLICIES.get(name) ?? expect.fail(name);
+
+      test(`${name}: used all the time, it ends within the ${level} bound`, async (world) => {
+        const session = await world.create({ policy });
+        const { absoluteTimeoutMs, idleTimeoutMs } = policy;
+        await useUntil(world, session, {
+          endMs: absoluteTimeoutMs,
+          everyMs: idleTimeoutMs === 0 ? DAY_MS : idleTimeoutMs / 2,
+        });
+
+        await world.at(absoluteTimeoutMs - 1);
+        expect(await world.outcome(session)).toBe("valid");
+        await world.at(absoluteTimeoutMs);
+        expect(await world.outcome(session)).toBe("expired-absolute");
+        expect(absoluteTimeoutMs).toBeLessThanOrEqual(overallMs);
+      });
+
+      if (inactivityMs === undefined) continue;
+      test(`${name}: unused, it ends within the ${level} bound`, async (world) => {
+        const session = await world.create({ policy });
+
+        await world.at(policy.idleTimeoutMs - 1);
+        expect(await world.outcome(session)).toBe("valid");
+        await world.at(policy.idleTimeoutMs);
+        expect(await world.outcome(session)).toBe("expired-idle");
+        expect(policy.idleTimeoutMs).toBeLessThanOrEqual(inactivityMs);
+      });
+    }
+  });
+}
+
+async function useUntil(
+  world: World,
+  session: Parameters<World["use"]>[0],
+  { endMs, everyMs }: { readonly endMs: number; readonly everyMs: number },
+): Promise<void> {
+  for (let atMs = everyMs; atMs < endMs; atMs += everyMs) {
+    await world.at(atMs);
+    expect((await world.use(session)).outcome).toBe("valid");
+  }
+}

@@ -1,0 +1,277 @@
+import type { Precondition } from "#server/store/commands/precondition.js";
+import { describe, expect } from "vitest";
+
+import {
+  type ContractCase,
+  PARTITION,
+  request,
+  START_MS,
+  SUBJECT,
+  TENANT,
+  type Ticket,
+  type World,
+} from "../world.js";
+
+const FOREIGN = { tenantIds: ["globex", "initech"] };
+const OWN = { tenantIds: ["globex", TENANT] };
+
+/** Operations of a caller that may touch some tenants only (S-28). */
+export function describeTenants(test: ContractCase): void {
+  async function touch(
+    world: World,
+    { sessionId, tokenDigest }: Ticket,
+    tenantIds: readonly string[] | undefined,
+  ): Promise<readonly string[]> {
+    const uses = [{ sessionId, tokenDigest, idleForMs: 0 }];
+    return await world.store.sessions.touch(PARTITION, uses, tenantIds);
+  }
+
+  async function read(
+    world: World,
+    { sessionId }: Ticket,
+    precondition: Precondition,
+  ): Promise<string> {
+    return (await world.store.sessions.read(sessionId, precondition))?.state ?? "nothing";
+  }
+
+  async function revoke(
+    world: World,
+    { sessionId }: Ticket,
+    overrides: Partial<Parameters<World["store"]["sessions"]["revoke"]>[0]>,
+  ): Promise<string> {
+    const result = await world.store.sessions.revoke({
+      sessionId,
+      presentedDigest: undefined,
+      cause: { reason: "admin", initiatingEntity: "admin", reasonAdmin: "", reasonUser: "" },
+      request: undefined,
+      eventId: "revoked",
+      ...overrides,
+    });
+    return result.kind;
+  }
+
+  describe("a session of another tenant", () => {
+    test("is not found by a revocation, which changes nothing", async (world) => {
+      const session = await world.create();
+
+      expect(await revoke(world, session, { precondition: FOREIGN })).toBe("no-record");
+
+      expect(await world.outcome(session)).toBe("valid");
+      expect(await world.events()).toEqual([]);
+    });
+
+    test("is not found by the repeat of a revocation either", async (world) => {
+      const session = await world.create();
+      const repeatable = { request: request("revoke") };
+      await revoke(world, session, { ...repeatable, precondition: OWN });
+
+      expect(await revoke(world, session, { ...repeatable, precondition: FOREIGN })).toBe(
+        "no-record",
+      );
+      expect(await revoke(world, session, { ...repeatable, precondition: OWN })).toBe("revoked");
+    });
+
+    test("is not found by a rotation, with any token of it", async (world) => {
+      const first = await world.create();
+      const second = await world.rotate(first, "login");
+      // Presented after its validity, a retired token would end the session.
+      await world.at(31_000);
+
+      for (const ticket of [first, second]) {
+        expect(await world.tryRotate(ticket, "periodic", { precondition: FOREIGN })).toEqual({
+          kind: "refused",
+          outcome: "not-found",
+          end: undefined,
+          revision: undefined,
+        });
+      }
+
+      expect(await world.outcome(second)).toBe("valid");
+    });
+
+    test("is not found by the repeat of a rotation either", async (world) => {
+      const session = await world.create();
+      const repeatable = { request: request("rotate") };
+      await world.rotate(session, "login", repeatable);
+
+      const repeat = await world.tryRotate(session, "login", {
+        ...repeatable,
+        precondition: FOREIGN,
+      });
+
+      expect(repeat).toMatchObject({ kind: "refused", outcome: "not-found" });
+    });
+
+    test("is not found by a reader, live or ended", async (world) => {
+      const session = await world.create();
+
+      for (const precondition of [FOREIGN, { tenantIds: [] }]) {
+        expect(await read(world, session, precondition)).toBe("nothing");
+      }
+      await world.revoke(session);
+      expect(await read(world, session, FOREIGN)).toBe("nothing");
+      expect(await read(world, session, OWN)).toBe("revoked");
+    });
+
+    test("is not found by an update, which changes nothing", async (world) => {
+      const session = await world.create();
+
+      const change = { precondition: FOREIGN, invalidateCaches: true };
+      expect(await world.update(session, change)).toEqual({ kind: "not-found" });
+
+      expect(await world.store.sessions.read(session.sessionId)).toMatchObject({ version: 1 });
+      expect(await world.events()).toEqual([]);
+    });
+
+    test("is not found by the repeat of an update either", async (world) => {
+      const session = await world.create();
+      const repeatable = { request: request("update") };
+      await world.update(session, { ...repeatable, precondition: OWN });
+
+      for (const argumentsDigest of ["arguments", "others"]) {
+        const repeat = { request: request("update", argumentsDigest), precondition: FOREIGN };
+        expect(await world.update(session, repeat)).toEqual({ kind: "not-found" });
+      }
+      expect((await world.update(session, { ...repeatable, precondition: OWN })).kind).toBe(
+        "updated",
+      );
+    });
+
+    test("is not found by a repeat when its record is gone, but what did it is remembered", async (world) => {
+      const policy = { idleTimeoutMs: 0, absoluteTimeoutMs: 60_000, retentionMs: 10_000 };
+      const session = await world.create({ policy });
+      const rotated = { request: request("rotate") };
+      const revoked = { request: request("revoke") };
+      await world.rotate(session, "login", rotated);
+      await revoke(world, session, revoked);
+      await world.at(70_000);
+      await world.store.sessions.reap(PARTITION, 1_000);
+      await world.store.sessions.reap(PARTITION, 1_000);
+      expect(await world.state(session)).toBe("gone");
+
+      // Nobody knows any more whose it was, so a caller of some tenants is told nothing.
+      for (const precondition of [FOREIGN, OWN]) {
+        expect(await revoke(world, session, { ...revoked, precondition })).toBe("no-record");
+        expect(await world.tryRotate(session, "login", { ...rotated, precondition })).toMatchObject(
+          {
+            kind: "refused",
+            outcome: "not-found",
+          },
+        );
+      }
+      expect(await revoke(world, session, revoked)).toBe("revoked");
+      expect((await world.tryRotate(session, "login", rotated)).kind).toBe("superseded");
+    });
+
+    test("is not found by a reported use, which moves nothing", async (world) => {
+      const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
+      await world.at(50_000);
+
+      expect(await touch(world, session, FOREIGN.tenantIds)).toEqual(["not-found"]);
+      expect(await touch(world, session, [])).toEqual(["not-found"]);
+
+      await world.at(60_000);
+      expect(await world.outcome(session)).toBe("expired-idle");
+    });
+  });
+
+  describe("a session of one of the tenants", () => {
+    test("is used, rotated and revoked", async (world) => {
+      const session = await world.create();
+
+      expect(await touch(world, session, OWN.tenantIds)).toEqual(["valid"]);
+      const successor = await world.rotate(session, "login", { precondition: OWN });
+      expect(await revoke(world, successor, { precondition: OWN })).toBe("revoked");
+    });
+
+    test("is used beside foreign ones in one step, each answered by its own tenant", async (world) => {
+      const own = await world.create({ tenantId: "globex" });
+      const other = await world.create();
+      const uses = [own, other].map(({ sessionId, tokenDigest }) => ({
+        sessionId,
+        tokenDigest,
+        idleForMs: 0,
+      }));
+
+      const outcomes = await world.store.sessions.touch(PARTITION, uses, ["globex"]);
+
+      expect(outcomes).toEqual(["valid", "not-found"]);
+    });
+
+    test("is used where the use names its tenant, and under no other name", async (world) => {
+      const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
+      const { sessionId, tokenDigest } = session;
+      await world.at(50_000);
+      const use = { sessionId, tokenDigest, idleForMs: 0 };
+      const named = [{ ...use, tenantId: "globex" }, { ...use, tenantId: "globex" }, use];
+
+      expect(await world.store.sessions.touch(PARTITION, named.slice(0, 2))).toEqual([
+        "not-found",
+        "not-found",
+      ]);
+      // Neither of them moved it.
+      expect((await world.store.sessions.read(sessionId))?.lastSeenAtMs).toBe(START_MS);
+      const own = { ...use, tenantId: TENANT };
+      expect(await world.store.sessions.touch(PARTITION, [own, ...named])).toEqual([
+        "valid",
+        "not-found",
+        "not-found",
+        "valid",
+      ]);
+      expect(await world.store.sessions.touch(PARTITION, [own], ["globex"])).toEqual(["not-found"]);
+    });
+  });
+
+  describe("a session of another subject", () => {
+    const MALLORY = { tenantIds: [TENANT], subject: "mallory" };
+    const ALICE = { tenantIds: [TENANT], subject: SUBJECT };
+    const NOBODY = { tenantIds: [TENANT], subject: "" };
+
+    test("is not found by who names the subject, and by its own it is", async (world) => {
+      const session = await world.create();
+
+      for (const precondition of [MALLORY, NOBODY]) {
+        expect(await read(world, session, precondition)).toBe("nothing");
+        expect((await world.update(session, { precondition })).kind).toBe("not-found");
+        expect(await revoke(world, session, { precondition })).toBe("no-record");
+      }
+      expect(await world.events()).toEqual([]);
+
+      expect(await read(world, session, ALICE)).toBe("active");
+      expect((await world.update(session, { precondition: ALICE })).kind).toBe("updated");
+      expect(await revoke(world, session, { precondition: ALICE })).toBe("revoked");
+    });
+
+    test("is another one where the tenant is, however alike the subjects are", async (world) => {
+      const session = await world.create();
+      const namesake = { tenantIds: ["globex"], subject: SUBJECT };
+
+      expect(await read(world, session, namesake)).toBe("nothing");
+      expect(await revoke(world, session, { precondition: namesake })).toBe("no-record");
+      const either = { tenantIds: ["globex", TENANT], subject: SUBJECT };
+      expect(await read(world, session, either)).toBe("active");
+    });
+
+    test("is not handed to the repeat of its own call", async (world) => {
+      const session = await world.create();
+      const updated = { request: request("update") };
+      const revoked = { request: request("revoke") };
+      await world.update(session, { ...updated, precondition: ALICE });
+      await revoke(world, session, { ...revoked, precondition: ALICE });
+
+      const update = await world.update(session, { ...updated, precondition: MALLORY });
+      expect(update.kind).toBe("not-found");
+      expect(await revoke(world, session, { ...revoked, precondition: MALLORY })).toBe("no-record");
+      expect(await revoke(world, session, { ...revoked, precondition: ALICE })).toBe("revoked");
+    });
+
+    test("is nobody's where it is anonymous", async (world) => {
+      const anonymous = await world.create({ subject: "" });
+
+      expect(await read(world, anonymous, ALICE)).toBe("nothing");
+      expect(await revoke(world, anonymous, { precondition: ALICE })).toBe("no-record");
+      expect(await read(world, anonymous, NOBODY)).toBe("active");
+      expect(await revoke(world, anonymous, { precondition: NOBODY })).toBe("revoked");
+    });
+  });
+}

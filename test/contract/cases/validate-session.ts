@@ -1,0 +1,539 @@
+import type { BindingMode } from "#server/session/policy.js";
+import type { ValidateCommand } from "#server/store/commands/validate-session.js";
+import { StoreBehindError } from "#server/store/store-error.js";
+import { describe, expect } from "vitest";
+
+import { type ContractCase, freshDigest, mustBe, START_MS, TENANT, type World } from "../world.js";
+
+/** Validation: outcomes, their precedence, deadlines, touches, binding, requirements. */
+export function describeValidate(test: ContractCase): void {
+  describe("a validation", () => {
+    test("of a live session answers its record and nothing else", async (world) => {
+      const session = await world.create({
+        checked: { aal: 2, amr: ["pwd"], authenticationAgeMs: 5_000 },
+      });
+
+      const reply = await world.validate(session);
+
+      expect(reply).toMatchObject({
+        outcome: "valid",
+        authenticatedAtMs: START_MS - 5_000,
+        graceLeftMs: undefined,
+        end: undefined,
+        bindingWarnings: [],
+      });
+      expect(reply.record).toEqual(session.record);
+    });
+
+    test("of an unknown session is not found", async (world) => {
+      const session = await world.create();
+      const unknown = world.createCommand();
+
+      expect(await world.outcome(unknown)).toBe("not-found");
+      expect(await world.validate({ ...session, tokenDigest: freshDigest() })).toMatchObject({
+        outcome: "not-found",
+        record: undefined,
+        authenticatedAtMs: undefined,
+        end: undefined,
+      });
+    });
+
+    test("for another tenant or audience is not found", async (world) => {
+      const session = await world.create({ clientId: "web" });
+
+      expect(await world.outcome(session, { tenantId: "umbrella" })).toBe("not-found");
+      expect(await world.outcome(session, { audienceClientIds: ["api", "tv"] })).toBe("not-found");
+      expect(await world.outcome(session, { audienceClientIds: ["api", "web"] })).toBe("valid");
+    });
+
+    test("with an unknown secret changes nothing, S-02", async (world) => {
+      const session = await world.create();
+      await world.at(120_000);
+
+      await world.validate({ ...session, tokenDigest: freshDigest() }, { touch: true });
+
+      expect((await world.store.sessions.read(session.sessionId))?.lastSeenAtMs).toBe(START_MS);
+      expect(await world.events()).toEqual([]);
+      expect(await world.outcome(session)).toBe("valid");
+    });
+
+    test("says the head it was computed at and the revision of issue", async (world) => {
+      const session = await world.create();
+      const other = await world.create();
+      const revoked = mustBe(await world.revoke(other), "revoked");
+
+      const reply = await world.validate(session);
+      const refusal = await world.validate(other);
+
+      expect(reply.asOf).toEqual(revoked.revision);
+      expect(reply.record?.issued).toEqual(world.start);
+      expect(refusal.asOf).toEqual(revoked.revision);
+    });
+
+    test("at a revision the log has not reached is refused as behind", async (world) => {
+      const session = await world.create();
+      const head = await world.head();
+
+      const seen = await world.validate(session, { minRevision: head });
+      const ahead = world.validate(session, {
+        minRevision: { ...head, sequence: head.sequence + 1 },
+      });
+
+      expect(seen.outcome).toBe("valid");
+      await expect(ahead).rejects.toThrow(StoreBehindError);
+      await expect(
+        world.validate(session, { minRevision: { ...head, generation: head.generation + 1 } }),
+      ).rejects.toThrow(StoreBehindError);
+    });
+
+    test("of many answers each as if it were alone", async (world) => {
+      const live = await world.create();
+      const dead = await world.create();
+      await world.revoke(dead);
+      const commands = [
+        world.validateCommand(live),
+        world.validateCommand(dead),
+        world.validateCommand(live, { tenantId: "umbrella" }),
+        world.validateCommand({ ...live, tokenDigest: freshDigest() }),
+        world.validateCommand(live, {
+          requirements: { minAal: 3, maxAuthAgeMs: undefined, requiredAmr: [] },
+        }),
+        world.validateCommand(live),
+      ];
+
+      const batch = await world.validateTogether(commands);
+      const singles = [];
+      for (const command of commands) singles.push(await world.store.sessions.validate(command));
+
+      expect(batch).toEqual(singles);
+      expect(batch.map(({ outcome }) => outcome)).toEqual([
+        "valid",
+        "revoked",
+        "not-found",
+        "not-found",
+        "insufficient-aal",
+        "valid",
+      ]);
+    });
+  });
+  describePrecedence(test);
+  describeDeadlines(test);
+  describeTouching(test);
+  describeBinding(test);
+  describeRequirements(test);
+}
+
+function describePrecedence(test: ContractCase): void {
+  describe("where several refusals apply", () => {
+    const everything: Partial<ValidateCommand> = {
+      binding: { ipAddress: "", userAgent: "", deviceId: "" },
+      requirements: { minAal: 3, maxAuthAgeMs: 0, requiredAmr: [] },
+    };
+
+    /** A session that is retired-token, idle- and absolute-expired, bound and weak. */
+    async function createWeak(world: World): Promise<Parameters<World["outcome"]>[0]> {
+      const session = await world.create({
+        policy: {
+          idleTimeoutMs: 10_000,
+          absoluteTimeoutMs: 20_000,
+          binding: { ipAddress: "enforce", userAgent: "enforce", deviceId: "enforce" },
+        },
+      });
+      await world.rotate(session, "login");
+      return session;
+    }
+
+    test("another tenant hides that the session has ended", async (world) => {
+      const session = await world.create();
+      await world.revoke(session);
+
+      expect(await world.validate(session, { tenantId: "umbrella" })).toMatchObject({
+        outcome: "not-found",
+        end: undefined,
+      });
+    });
+
+    test("an unknown secret and a wrong audience hide that the session has ended", async (world) => {
+      const session = await world.create();
+      await world.revoke(session);
+
+      expect(await world.outcome({ ...session, tokenDigest: freshDigest() })).toBe("not-found");
+      expect(await world.validate(session, { audienceClientIds: ["tv"] })).toMatchObject({
+        outcome: "not-found",
+        end: undefined,
+      });
+    });
+
+    test("revoked comes before expired", async (world) => {
+      const session = await createWeak(world);
+      await world.revoke(session);
+      await world.at(20_000);
+
+      expect(await world.outcome(session, everything)).toBe("revoked");
+    });
+
+    test("a cutoff comes before expired", async (world) => {
+      const session = await createWeak(world);
+      await world.revokeSubject();
+      await world.at(20_000);
+
+      expect(await world.outcome(session, everything)).toBe("revoked");
+    });
+
+    test("the absolute deadline comes before the idle one", async (world) => {
+      const session = await createWeak(world);
+
+      await world.at(20_000);
+
+      expect(await world.outcome(session, everything)).toBe("expired-absolute");
+    });
+
+    test("expired comes before a retired token", async (world) => {
+      const session = await createWeak(world);
+
+      await world.at(10_000);
+
+      expect(await world.outcome(session, everything)).toBe("expired-idle");
+    });
+
+    test("a retired token comes before binding", async (world) => {
+      expect(await world.outcome(await createWeak(world), everything)).toBe("rotated");
+    });
+
+    test("binding comes before requirements, and level before age", async (world) => {
+      const session = await world.create({
+        policy: { binding: { ipAddress: "off", userAgent: "off", deviceId: "enforce" } },
+      });
+
+      expect(await world.outcome(session, everything)).toBe("binding-mismatch");
+      expect(await world.outcome(session, { ...everything, binding: undefined })).toBe(
+        "insufficient-aal",
+      );
+    });
+  });
+}
+
+function describeDeadlines(test: ContractCase): void {
+  describe("a deadline", () => {
+    for (const [offsetMs, outcome] of [
+      [-1, "valid"],
+      [0, "expired-idle"],
+      [1, "expired-idle"],
+    ] as const) {
+      test(`of idleness, ${offsetMs} ms from it, answers ${outcome} (S-07)`, async (world) => {
+        const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
+
+        await world.at(60_000 + offsetMs);
+
+        expect(await world.outcome(session)).toBe(outcome);
+      });
+    }
+
+    for (const [offsetMs, outcome] of [
+      [-1, "valid"],
+      [0, "expired-absolute"],
+      [1, "expired-absolute"],
+    ] as const) {
+      test(`that is absolute, ${offsetMs} ms from it, answers ${outcome} (S-07)`, async (world) => {
+        const session = await world.create({
+          policy: { idleTimeoutMs: 0, absoluteTimeoutMs: 60_000 },
+        });
+
+        await world.at(60_000 + offsetMs);
+
+        expect(await world.outcome(session)).toBe(outcome);
+      });
+    }
+
+    test("that has passed says when, and gives no reason", async (world) => {
+      const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
+      await world.at(90_000);
+
+      const reply = await world.validate(session);
+
+      expect(reply.end).toEqual({
+        reason: "unspecified",
+        atMs: START_MS + 60_000,
+        initiatingEntity: "unspecified",
+        reasonUser: "",
+      });
+      expect(await world.store.sessions.read(session.sessionId)).toMatchObject({
+        state: "expired",
+        end: reply.end,
+      });
+    });
+
+    test("moves with a use only where it is the idle one (S-07)", async (world) => {
+      const session = await world.create({
+        policy: { idleTimeoutMs: 60_000, absoluteTimeoutMs: 100_000 },
+      });
+      await world.at(59_999);
+      await world.use(session);
+
+      await world.at(99_999);
+      expect(await world.use(session)).toMatchObject({
+        outcome: "valid",
+        record: { absoluteDeadlineMs: START_MS + 100_000 },
+      });
+      await world.at(100_000);
+      expect(await world.outcome(session)).toBe("expired-absolute");
+    });
+
+    test("of idleness does not exist where the timeout is zero", async (world) => {
+      const session = await world.create({ policy: { idleTimeoutMs: 0 } });
+
+      await world.at(12 * 3_600_000 - 1);
+
+      expect(await world.outcome(session)).toBe("valid");
+    });
+
+    test("that has passed is not undone by a use", async (world) => {
+      const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
+      await world.at(60_000);
+
+      await world.use(session);
+
+      expect(await world.outcome(session)).toBe("expired-idle");
+    });
+  });
+}
+
+function describeTouching(test: ContractCase): void {
+  describe("a use", () => {
+    for (const [name, policy, dueMs] of [
+      ["the touch interval", { touchIntervalMs: 10_000, idleTimeoutMs: 60_000 }, 10_000],
+      ["a quarter of the idle timeout", { touchIntervalMs: 60_000, idleTimeoutMs: 60_000 }, 15_000],
+      [
+        "the touch interval without idle timeout",
+        { touchIntervalMs: 10_000, idleTimeoutMs: 0 },
+        10_000,
+      ],
+    ] as const) {
+      for (const [offsetMs, written] of [
+        [-1, false],
+        [0, true],
+        [1, true],
+      ] as const) {
+        test(`is ${written ? "" : "not "}written ${offsetMs} ms from ${name}`, async (world) => {
+          const session = await world.create({ policy });
+          await world.at(dueMs + offsetMs);
+
+          const { record } = await world.use(session);
+
+          const lastSeenAtMs = START_MS + (written ? dueMs + offsetMs : 0);
+          expect(record?.lastSeenAtMs).toBe(lastSeenAtMs);
+          expect((await world.store.sessions.read(session.sessionId))?.lastSeenAtMs).toBe(
+            lastSeenAtMs,
+          );
+        });
+      }
+    }
+
+    test("is not written by a peek", async (world) => {
+      const session = await world.create();
+      await world.at(120_000);
+
+      await world.validate(session, { touch: false });
+
+      expect((await world.store.sessions.read(session.sessionId))?.lastSeenAtMs).toBe(START_MS);
+    });
+
+    test("is not written where the outcome is a refusal", async (world) => {
+      const session = await world.create();
+      await world.at(120_000);
+
+      await world.validate(session, {
+        touch: true,
+        requirements: { minAal: 2, maxAuthAgeMs: undefined, requiredAmr: [] },
+      });
+      await world.validate(session, { touch: true, tenantId: "umbrella" });
+
+      expect((await world.store.sessions.read(session.sessionId))?.lastSeenAtMs).toBe(START_MS);
+    });
+
+    test("changes neither version nor log", async (world) => {
+      const session = await world.create();
+      await world.at(120_000);
+
+      const { record } = await world.use(session);
+
+      expect(record).toMatchObject({ version: 1, updatedAtMs: START_MS });
+      expect(await world.events()).toEqual([]);
+    });
+  });
+}
+
+function describeBinding(test: ContractCase): void {
+  const known = { ipAddress: "192.0.2.7", userAgent: "Firefox", deviceId: "laptop" };
+  const fields = [
+    ["ipAddress", "ip_address"],
+    ["userAgent", "user_agent"],
+    ["deviceId", "device_id"],
+  ] as const;
+
+  async function createBound(
+    world: World,
+    field: keyof typeof known,
+    mode: BindingMode,
+  ): Promise<Parameters<World["validate"]>[0]> {
+    const binding = { ipAddress: "off", userAgent: "off", deviceId: "off", [field]: mode } as const;
+    return await world.create({ policy: { binding } });
+  }
+
+  describe("a binding", () => {
+    for (const [field, name] of fields) {
+      test(`of ${name} that is off is not compared`, async (world) => {
+        const session = await createBound(world, field, "off");
+
+        expect(
+          await world.validate(session, { binding: { ...known, [field]: "elsewhere" } }),
+        ).toMatchObject({ outcome: "valid", bindingWarnings: [] });
+      });
+
+      test(`of ${name} that warns lets the session live and names it`, async (world) => {
+        const session = await createBound(world, field, "warn");
+
+        expect(
+          await world.validate(session, { binding: { ...known, [field]: "elsewhere" } }),
+        ).toMatchObject({ outcome: "valid", bindingWarnings: [name] });
+        expect(await world.validate(session, { binding: known })).toMatchObject({
+          outcome: "valid",
+          bindingWarnings: [],
+        });
+      });
+
+      test(`of ${name} that is enforced refuses what differs or is missing`, async (world) => {
+        const session = await createBound(world, field, "enforce");
+
+        expect(await world.outcome(session, { binding: known })).toBe("valid");
+        expect(await world.outcome(session, { binding: { ...known, [field]: "elsewhere" } })).toBe(
+          "binding-mismatch",
+        );
+        expect(await world.outcome(session, { binding: { ...known, [field]: "" } })).toBe(
+          "binding-mismatch",
+        );
+      });
+    }
+
+    test("of an address compares addresses, however they are written", async (world) => {
+      const binding = { ipAddress: "enforce", userAgent: "off", deviceId: "off" } as const;
+      const session = await world.create({
+        device: { id: "", ipAddress: "::FFFF:192.0.2.7", userAgent: "" },
+        policy: { binding },
+      });
+      async function from(ipAddress: string): Promise<string> {
+        return await world.outcome(session, { binding: { ...known, ipAddress } });
+      }
+
+      expect(await from("192.0.2.7")).toBe("valid");
+      expect(await from("::ffff:c000:207")).toBe("valid");
+      expect(await from("192.0.2.8")).toBe("binding-mismatch");
+      expect(await from("nowhere")).toBe("binding-mismatch");
+    });
+
+    test("of an address compares the bits that its policy names", async (world) => {
+      const modes = { ipAddress: "enforce", userAgent: "off", deviceId: "off" } as const;
+      const binding = { ...modes, ipPrefixV4: 24, ipPrefixV6: 64 };
+      async function outcome(made: string, ipAddress: string): Promise<string> {
+        const device = { id: "", ipAddress: made, userAgent: "" };
+        const session = await world.create({ device, policy: { binding } });
+        return await world.outcome(session, { binding: { ...known, ipAddress } });
+      }
+
+      expect(await outcome("192.0.2.7", "192.0.2.200")).toBe("valid");
+      expect(await outcome("192.0.2.7", "192.0.3.7")).toBe("binding-mismatch");
+      expect(await outcome("2001:db8::7", "2001:DB8:0:0:ffff::")).toBe("valid");
+      expect(await outcome("2001:db8::7", "2001:db8:0:1::7")).toBe("binding-mismatch");
+    });
+
+    test("that is enforced refuses what the session does not know either", async (world) => {
+      const session = await world.create({
+        device: { id: "", ipAddress: "", userAgent: "" },
+        policy: { binding: { ipAddress: "off", userAgent: "off", deviceId: "enforce" } },
+      });
+
+      expect(await world.outcome(session, { binding: { ...known, deviceId: "" } })).toBe(
+        "binding-mismatch",
+      );
+      expect(await world.outcome(session, { binding: known })).toBe("binding-mismatch");
+    });
+
+    test("is not compared where the request presents none", async (world) => {
+      const session = await createBound(world, "deviceId", "enforce");
+
+      expect(await world.outcome(session, { binding: undefined })).toBe("valid");
+    });
+  });
+}
+
+function describeRequirements(test: ContractCase): void {
+  describe("requirements", () => {
+    test("know an authentication at the first instant there is", async (world) => {
+      const session = await world.create({
+        checked: { aal: 0, amr: [], authenticationAgeMs: START_MS + 1 },
+      });
+
+      expect(await world.validate(session)).toMatchObject({ authenticatedAtMs: 0 });
+    });
+
+    test("are a pure AND in which an unknown fact does not hold, S-11", async (world) => {
+      const sessions = [];
+      for (const aal of [0, 1, 2]) {
+        for (const amr of [[], ["pwd"], ["pwd", "otp"]]) {
+          for (const authAgeMs of [undefined, 1_000, 9_000]) {
+            const session = await world.create({
+              checked: { aal, amr, authenticationAgeMs: authAgeMs },
+              policy: { maxSessionsPerSubject: 0 },
+            });
+            sessions.push({ session, aal, amr, authAgeMs });
+          }
+        }
+      }
+      const asked = [0, 1, 2].flatMap((minAal) =>
+        [undefined, 999, 1_000, 9_000].flatMap((maxAuthAgeMs) =>
+          [[], ["otp"], ["otp", "pwd"]].map((requiredAmr) => ({
+            minAal,
+            maxAuthAgeMs,
+            requiredAmr,
+          })),
+        ),
+      );
+
+      for (const { session, aal, amr, authAgeMs } of sessions) {
+        const commands = asked.map((requirements) =>
+          world.validateCommand(session, { requirements, tenantId: TENANT }),
+        );
+        const replies = await world.validateTogether(commands);
+        const expected = asked.map(({ minAal, maxAuthAgeMs, requiredAmr }) => {
+          if (aal < minAal || requiredAmr.some((method) => !amr.includes(method))) {
+            return "insufficient-aal";
+          }
+          const isTooOld =
+            maxAuthAgeMs !== undefined && (authAgeMs === undefined || authAgeMs > maxAuthAgeMs);
+          return isTooOld ? "authentication-too-old" : "valid";
+        });
+
+        expect(replies.map(({ outcome }) => outcome)).toEqual(expected);
+      }
+    });
+
+    for (const [offsetMs, outcome] of [
+      [-1, "valid"],
+      [0, "valid"],
+      [1, "authentication-too-old"],
+    ] as const) {
+      test(`of age, ${offsetMs} ms from the greatest, answer ${outcome}`, async (world) => {
+        const session = await world.create({
+          checked: { aal: 0, amr: [], authenticationAgeMs: 0 },
+        });
+        await world.at(300_000 + offsetMs);
+
+        expect(
+          await world.outcome(session, {
+            requirements: { minAal: 0, maxAuthAgeMs: 300_000, requiredAmr: [] },
+          }),
+        ).toBe(outcome);
+      });
+    }
+  });
+}
