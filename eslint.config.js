@@ -17,7 +17,7 @@ const PACKAGE_DIRS = {
   "client/**/*.ts": ["client"],
   "server/**/*.ts": ["server"],
   // They see everything, nothing sees them.
-  "{demo,fixtures,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
+  "{demo,examples,fixtures,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
 };
 
 const GRPC = "^@grpc/|^grpc-health-check$";
@@ -224,6 +224,12 @@ export default defineConfig(
       "import-x/no-default-export": "error",
     },
   },
+  {
+    files: ["examples/**/*.ts"],
+    languageOptions: {
+      parserOptions: { projectService: false, project: "examples/tsconfig.eslint.json" },
+    },
+  },
   ...Object.entries(PACKAGE_DIRS).map(([files, packageDir]) => ({
     files: [files],
     ignores: ["**/*.mjs"],
@@ -264,6 +270,12 @@ export default defineConfig(
   {
     files: ["server/src/cli/**/*.ts", "{demo,bench,scripts}/**/*.ts"],
     rules: { "no-console": "off" },
+  },
+  {
+    files: ["{bench,demo,fixtures}/**/*.ts"],
+    rules: {
+      "no-restricted-imports": forbidden([["^(\\.\\./)+(test|demo)/", "Move it to fixtures/"]]),
+    },
   },
   {
     files: TESTS,

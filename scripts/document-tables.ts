@@ -8,13 +8,12 @@ import { VARIABLES, type VariableDefinition } from "#server/configuration/enviro
 import { fileKeyOf, formatLimit, LIMIT_NAMES, LIMITS } from "#server/configuration/limits.js";
 import { policySchema } from "#server/configuration/policy-schema.js";
 import { callerSchema, tenantSchema } from "#server/configuration/schema.js";
-import { RPC_METHODS as ACCESS, SHEDDING_CLASS_OF } from "#server/rpc/admission/methods.js";
+import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/rpc/admission/methods.js";
 import {
   CALLER_SHARES,
   SHEDDING_CLASSES,
   SHEDDING_SHARES,
 } from "#server/rpc/admission/shedding-order.js";
-import { WEIGHTS } from "#server/rpc/admission/weights.js";
 import { DENIED_NAMES } from "#server/session/denied-names.js";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
 import { WHOLE_ADDRESS } from "#server/session/rules/address.js";
@@ -70,7 +69,7 @@ function code(text: string): string {
 function accessTable(): string {
   return table(
     ["Method", "Roles, any of", "Tenants"],
-    Object.entries(ACCESS).map(([method, { roles, tenants }]) => [
+    Object.entries(RPC_METHODS).map(([method, { roles, tenants }]) => [
       code(method.charAt(0).toUpperCase() + method.slice(1)),
       roles.join(", "),
       code(tenants),
@@ -224,7 +223,8 @@ function sheddingTable(): string {
 function weightsTable(): string {
   return table(
     ["Method", "Weight"],
-    Object.entries(WEIGHTS)
+    Object.entries(RPC_METHODS)
+      .map(([method, { weight = 1 }]) => [method, weight] as const)
       .filter(([, weight]) => weight !== 1)
       .map(([method, weight]) => [
         code(method.charAt(0).toUpperCase() + method.slice(1)),

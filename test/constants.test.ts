@@ -29,7 +29,7 @@ it.each([
   ["lib/rotation.lua", "session/rules/rotation.ts", 4],
   ["lib/session_limit.lua", "session/rules/session-limit.ts", 10],
   ["lib/settling.lua", "store/memory/settle-sessions.ts", 25],
-  ["lib/survey.lua", "store/memory/partition/survey.ts", 60],
+  ["lib/survey.lua", "store/memory/survey.ts", 60],
 ])("%s and %s both declare the constant %d", (lua, typescript, value) => {
   expect(luaConstants(lua)).toContain(value);
   expect(typescriptConstants(typescript)).toContain(value);

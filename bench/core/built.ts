@@ -2,8 +2,8 @@ import { cpSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
 import { type Child, ROOT, type startChild, startProcess } from "../../fixtures/child.js";
-import type { Bench } from "./scenario.js";
 import { compiledEntry, compileTree } from "../../fixtures/compile.js";
+import type { Bench } from "./scenario.js";
 
 /*
  * Measured processes run plain JavaScript, as a deployment does. Under tsx each closure is given

@@ -2,12 +2,12 @@ import fc from "fast-check";
 import { describe, expect, inject, it } from "vitest";
 
 import { createRedisHarness } from "../../fixtures/redis-harness.js";
+import { SEED } from "../../fixtures/seed.js";
 import type { StoreHarness } from "../../fixtures/store-harness.js";
 import { createMemoryHarness } from "../support/memory-harness.js";
 import { SequenceRun, SessionNames } from "./sequences/sequence-run.js";
 import { sequenceOf, type Step } from "./sequences/step.js";
 import { PARTITION, START_MS } from "./world.js";
-import { SEED } from "../../fixtures/seed.js";
 
 // Cases say what both stores do where somebody thought of it. Random sequences find where they
 // differ. `npm run test:stores` takes 100,000 steps, `npm test` a slice of them.

@@ -6,9 +6,9 @@ import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
 import { eventually } from "../../fixtures/eventually.js";
 import { freshNamespace } from "../../fixtures/replica.js";
+import { SEED } from "../../fixtures/seed.js";
 import { createService, say } from "../../fixtures/services.js";
 import { GarblingProxy } from "../support/garbling-proxy.js";
-import { SEED } from "../../fixtures/seed.js";
 
 /*
  * J-33: an authority whose replies are garbled. A service has to believe what can be read of them, but

@@ -35,7 +35,8 @@ describe.each([
         createStore: (options) =>
           createRedisStore({
             dangerousRedis: true,
-            ...options, commandTimeoutMs: 10_000,
+            ...options,
+            commandTimeoutMs: 10_000,
             url: inject("redisUrl"),
             clock: systemClock,
             namespace,

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
+import { SEED } from "../../fixtures/seed.js";
 import { seededRandom } from "../../fixtures/seeded-random.js";
 import { print } from "../support/print.js";
 import { CHECKS } from "./checks/checks.js";
@@ -14,7 +15,6 @@ import { choosePairs, PAIRED } from "./faults/pairs.js";
 import { readHistories } from "./history.js";
 import { outOf, tableOf } from "./report.js";
 import { L_MS, MAX_LAG_MS, Site } from "./site/site.js";
-import { SEED } from "../../fixtures/seed.js";
 
 /*
  * Runs the whole system as processes, under every kind of call, and has one fault after the other

@@ -20,7 +20,13 @@ it("coatcheck audit --since counts by the clock of the entries, and not by the o
   const namespace = `age-${randomUUID().slice(0, 8)}:`;
   const authority = await createAuthority({
     createStore: (options) =>
-      createRedisStore({ dangerousRedis: true, ...options, commandTimeoutMs: 10_000, url, namespace }),
+      createRedisStore({
+        dangerousRedis: true,
+        ...options,
+        commandTimeoutMs: 10_000,
+        url,
+        namespace,
+      }),
   });
   const api = new SessionApi(authority.address);
   const redis = new Redis(url);

@@ -8,11 +8,11 @@ import { describe, expect, inject, it, onTestFinished } from "vitest";
 import { startChild } from "../../fixtures/child.js";
 import { type Keys, startKeyedAuthority } from "../../fixtures/keyed-authority.js";
 import { createRedisHarness, keysOf } from "../../fixtures/redis-harness.js";
+import { SEED } from "../../fixtures/seed.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { boundStore } from "../../fixtures/wrapped-store.js";
 import { earlierBuild } from "../support/earlier-build.js";
 import { runOperator } from "../support/operator.js";
-import { SEED } from "../../fixtures/seed.js";
 
 const url = inject("redisUrl");
 const CANARY = "canary/";
@@ -39,7 +39,13 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
   const { namespace, redis } = harness;
   const authority = await startKeyedAuthority(keys, {
     createStore: (options) => {
-      const store = createRedisStore({ ...options, commandTimeoutMs: 10_000, url, namespace, dangerousRedis: true });
+      const store = createRedisStore({
+        ...options,
+        commandTimeoutMs: 10_000,
+        url,
+        namespace,
+        dangerousRedis: true,
+      });
       const rewrite: typeof store.sessions.rewrite = async (command) => {
         await beforeRewrite?.(command.sessionId);
         return await store.sessions.rewrite(command);

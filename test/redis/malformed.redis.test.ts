@@ -1,7 +1,5 @@
 // Redis only: what is no token costs the store nothing (S-03, B-09).
 
-import { randomBytes } from "node:crypto";
-
 import { type Authority, createAuthority } from "#server/authority/create-authority.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import {
@@ -19,10 +17,13 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../fixtures/manual-clock.js";
 import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
+import { SEED } from "../../fixtures/seed.js";
+import { drawBytes, seededRandom } from "../../fixtures/seeded-random.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 
 const TOKENS = 10_000;
 const AT_ONCE = 200;
+const random = seededRandom(SEED);
 
 /** A unary method as bytes, so that a token may be bytes that no string is. */
 interface Method {
@@ -78,7 +79,8 @@ describe("10,000 random byte strings for a token", () => {
       createStore: (options) =>
         createRedisStore({
           dangerousRedis: true,
-          ...options, commandTimeoutMs: 10_000,
+          ...options,
+          commandTimeoutMs: 10_000,
           url: redis.url,
           // It stands still, so that the store does not look at Redis again after a minute.
           clock: new ManualClock(),
@@ -157,14 +159,13 @@ async function dataOf(redis: Redis): Promise<readonly string[]> {
 
 /** Random bytes of any length, or a good token with something wrong. */
 function randomToken(token: string): Buffer {
-  const random = randomBytes(6);
-  const [kind = 0, length = 0, at = 0, value = 0] = random;
+  const [kind = 0, length = 0, at = 0, value = 0] = drawBytes(random, 4);
   const good = Buffer.from(token);
   switch (kind % 4) {
     case 0:
-      return randomBytes(length);
+      return drawBytes(random, length);
     case 1:
-      return randomBytes(good.length);
+      return drawBytes(random, good.length);
     case 2:
       return good.subarray(0, at % good.length);
     default: {

@@ -15,7 +15,12 @@ describe("the metrics of a replica on Redis", () => {
     const authority = await createAuthority({
       metricsListen: { host: "127.0.0.1", port: 0 },
       createStore: (options) =>
-        createRedisStore({ dangerousRedis: true, ...options, commandTimeoutMs: 10_000, url: redis.url }),
+        createRedisStore({
+          dangerousRedis: true,
+          ...options,
+          commandTimeoutMs: 10_000,
+          url: redis.url,
+        }),
     });
     const api = new SessionApi(authority.address);
     async function read(): Promise<string> {

@@ -7,7 +7,8 @@ import { useStore } from "./use-store.js";
 // These tests put the time of their store ahead, so they share it with no others.
 useStore((options) =>
   createRedisStore({
-    ...options, commandTimeoutMs: 10_000,
+    ...options,
+    commandTimeoutMs: 10_000,
     dangerousRedis: true,
     url: inject("redisUrl"),
     namespace: freshNamespace(),

@@ -12,7 +12,8 @@ const url = inject("redisUrl");
 useStore((options) =>
   createRedisStore({
     dangerousRedis: true,
-    ...options, commandTimeoutMs: 10_000,
+    ...options,
+    commandTimeoutMs: 10_000,
     url,
     namespace: `op-${randomUUID().slice(0, 8)}:`,
   }),

@@ -45,7 +45,13 @@ describe("an authority whose Redis had a clock that was an hour ahead (R6)", () 
     const own = `${namespace}ahead:`;
     const authority = await createAuthority({
       createStore: (options) =>
-        createRedisStore({ dangerousRedis: true, ...options, url, namespace: own, commandTimeoutMs: 10_000 }),
+        createRedisStore({
+          dangerousRedis: true,
+          ...options,
+          url,
+          namespace: own,
+          commandTimeoutMs: 10_000,
+        }),
     });
     const api = new SessionApi(authority.address);
     const client = new Redis(url);
@@ -102,7 +108,8 @@ describe("an authority whose Redis is away", () => {
         createRedisStore({
           dangerousRedis: true,
           ...options,
-          url: `redis://127.0.0.1:${redis.port}`, commandTimeoutMs: 10_000,
+          url: `redis://127.0.0.1:${redis.port}`,
+          commandTimeoutMs: 10_000,
         }),
     });
     const api = new SessionApi(authority.address);

@@ -23,10 +23,10 @@ import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { eventually } from "../../fixtures/eventually.js";
+import { SEED } from "../../fixtures/seed.js";
+import { drawBytes, seededRandom } from "../../fixtures/seeded-random.js";
 import { failure, readDetails, readFailure, SessionApi } from "../../fixtures/session-api.js";
 import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";
-import { SEED } from "../../fixtures/seed.js";
-import { seededRandom } from "../../fixtures/seeded-random.js";
 
 const CANARY = "canary-10.0.0.7:6379";
 
@@ -168,7 +168,9 @@ describe("a request that is no message", () => {
     const raw = new Client(authority.address, credentials.createInsecure());
     const codes = new Set<number>();
     for (let round = 0; round < 40; round += 1) {
-      const sent = Array.from({ length: 50 }, (_, size) => send(raw, seededBytes(size + round)));
+      const sent = Array.from({ length: 50 }, (_, size) =>
+        send(raw, drawBytes(random, size + round)),
+      );
       for (const code of await Promise.all(sent)) codes.add(code);
     }
     raw.close();
@@ -419,16 +421,12 @@ describe("the log", () => {
 
 const random = seededRandom(SEED);
 
-function seededBytes(length: number): Buffer {
-  return Buffer.from(Array.from({ length }, () => Math.floor(random() * 256)));
-}
-
 /** A token with something wrong: random text, random bytes, or a mutation of a good one. */
 function garbage(token: string): string {
   const kind = Math.floor(random() * 4);
-  if (kind === 0) return seededBytes(40).toString("latin1");
+  if (kind === 0) return drawBytes(random, 40).toString("latin1");
   if (kind === 1) return token.slice(0, Math.floor(random() * token.length));
-  if (kind === 2) return token + seededBytes(2).toString("hex");
+  if (kind === 2) return token + drawBytes(random, 2).toString("hex");
   const at = Math.floor(random() * token.length);
   const other = token[at] === "z" ? "y" : "z";
   return token.slice(0, at) + other + token.slice(at + 1);

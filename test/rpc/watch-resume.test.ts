@@ -2,10 +2,10 @@ import { ResetReason, type Revision, SyncRevocationsRequest } from "@coatcheck/p
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { eventually } from "../../fixtures/eventually.js";
+import { SEED } from "../../fixtures/seed.js";
 import { pick, seededRandom } from "../../fixtures/seeded-random.js";
 import { StrictReader } from "../unit/server/watch/strict-reader.js";
 import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
-import { SEED } from "../../fixtures/seed.js";
 
 let server: WatchAuthority;
 let deploymentId: string;

@@ -8,9 +8,9 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 
 import { ROOT } from "../../fixtures/child.js";
+import { SEED } from "../../fixtures/seed.js";
 import { type Feature, FEATURES } from "./features.js";
 import type { Batch, BatchResult } from "./schedules.js";
-import { SEED } from "../../fixtures/seed.js";
 
 const BATCH = 500;
 const SEEDS = 2 ** 31;

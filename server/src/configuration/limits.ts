@@ -10,8 +10,6 @@ import { formatDuration } from "./duration.js";
  * configuration nobody is told apart: everything on this machine is one address,
  * and it may do everything. So the defaults of those limits hold only where
  * callers are configured; a value in the file always holds.
- *
- * It is longer than other files because a bound is found where all of them are.
  */
 
 /** One limit. */

@@ -2,7 +2,7 @@ import type { Counts, MetricsSnapshot, Sample } from "./metrics-snapshot.js";
 import { idleBuckets } from "./session-ages.js";
 
 /*
- * Lists every metric of the authority. It is longer than other files because it is one list.
+ * Lists every metric of the authority.
  * server/docs/metrics.md has the same table for people, and a test compares the two with what a
  * scrape really shows.
  *

@@ -1,5 +1,6 @@
 import { describe, expect } from "vitest";
 
+import { SEED } from "../../../fixtures/seed.js";
 import {
   cause,
   type ContractCase,
@@ -9,7 +10,6 @@ import {
   type Ticket,
   type World,
 } from "../world.js";
-import { SEED } from "../../../fixtures/seed.js";
 
 /** Contract cases for reaping: records leave the store, and none too early. */
 export function describeReap(test: ContractCase): void {

@@ -1,4 +1,4 @@
-import { methodAt, RPC_METHODS } from "./methods.js";
+import { methodAt } from "./methods.js";
 import { sizeOf } from "./readable.js";
 
 /*
@@ -25,11 +25,6 @@ const WEIGHT_MAX = 256;
 
 /** The weight of a history: each of up to 10 versions is a whole session to decrypt and decode. */
 const HISTORY_WEIGHT = 10;
-
-/** The weight column of `RPC_METHODS`, for the generated documentation. */
-export const WEIGHTS = Object.fromEntries(
-  Object.entries(RPC_METHODS).map(([name, { weight = 1 }]) => [name, weight]),
-);
 
 /** Weighs a call by its path on the wire and its request: a whole number, 1 to 256. */
 export function weigh(path: string, request: unknown): number {

@@ -8,12 +8,12 @@ import type { Validation } from "#client/validating/validation.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../fixtures/manual-clock.js";
+import { SEED } from "../../../../fixtures/seed.js";
 import { pick, seededRandom } from "../../../../fixtures/seeded-random.js";
 import { tokenIn, yesTo } from "../support/batching-bench.js";
 import { createBench } from "../support/client-bench.js";
 import { failed, FakeTransport } from "../support/fake-transport.js";
 import { L_MS, range, reply, rev, revoked } from "../support/fixtures.js";
-import { SEED } from "../../../../fixtures/seed.js";
 
 const SCHEDULES = 100;
 const STEPS = 60;
