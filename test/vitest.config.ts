@@ -10,8 +10,15 @@ import { openShipped } from "./model/parts/open-shipped.js";
 // Each folder of test/ is a project of the same name; the files at the top are the project "tidy".
 // The lists below hold path prefixes.
 
-/** Suites that spend their time on processes, failovers and real timeouts. */
-const SLOW = ["fault/"];
+/** Suites that spend their time on child processes, failovers, real timeouts or volume. */
+const SLOW = [
+  "fault/",
+  ...["redis/cluster", "redis/sentinel", "redis/deposed-primary", "redis/store-state"],
+  ...["redis/doctor", "redis/fitness", "redis/import", "redis/operator", "redis/otlp"],
+  ...["redis/encryption", "redis/large-index", "redis/leaks", "redis/malformed", "redis/pasted"],
+  ...["rpc/certificates", "rpc/commonjs", "rpc/demo", "rpc/heap", "rpc/main", "rpc/operator"],
+  ...["rpc/flood", "rpc/probe", "rpc/production", "web/tabs", "readme"],
+];
 
 /** Suites that need more than Node and Redis: Chromium, Python, grpcurl, proxies. */
 const EXTERNAL = ["examples/", "foreign/", "proxies/"];
