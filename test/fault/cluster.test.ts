@@ -1,10 +1,11 @@
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { partitionOf } from "#server/session/partition.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freshNamespace } from "../../fixtures/replica.js";
 import { createService, msUntilDropped, say, warm } from "../../fixtures/services.js";

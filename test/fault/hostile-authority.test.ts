@@ -1,9 +1,10 @@
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type CreatedSession, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freshNamespace } from "../../fixtures/replica.js";
 import { SEED } from "../../fixtures/seed.js";

@@ -1,8 +1,9 @@
 import { promises as dns, type LookupAddress } from "node:dns";
 
-import { createAuthority, type Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { createService, say } from "../../fixtures/services.js";
 

@@ -1,9 +1,10 @@
-import { createAuthority, type Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import type { Seen } from "../../fixtures/actors/messages.js";
 import { startService, type Service } from "../../fixtures/actors/start.js";
+import { createAuthority } from "../../fixtures/authority.js";
 import { startCutProxy, type CutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { createService, msUntilDropped, say, warm } from "../../fixtures/services.js";

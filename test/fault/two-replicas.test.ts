@@ -1,9 +1,10 @@
-import { createAuthority, type Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Rotation, SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { startCutProxy, type CutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freshNamespace } from "../../fixtures/replica.js";
@@ -36,7 +37,6 @@ describe.each([
           createRedisStore({
             dangerousRedis: true,
             ...options,
-            commandTimeoutMs: 10_000,
             url: inject("redisUrl"),
             clock: systemClock,
             namespace,

@@ -1,8 +1,9 @@
-import { createAuthority, type Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import * as sdkOfToday from "@coatcheck/client";
 import type { SessionClient } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, describe, expect, inject, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freshNamespace, startReplica, type Replica } from "../../fixtures/replica.js";
 import { msUntilDropped, say, warm } from "../../fixtures/services.js";

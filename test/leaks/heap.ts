@@ -2,8 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { createAuthority } from "#server/authority/create-authority.js";
-
+import { createAuthority } from "../../fixtures/authority.js";
 import { startChild } from "../../fixtures/child.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 import { Canaries } from "./canaries.js";

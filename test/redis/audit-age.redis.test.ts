@@ -2,13 +2,13 @@
 
 import { randomUUID } from "node:crypto";
 
-import { createAuthority } from "#server/authority/create-authority.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { createKeySpace } from "#server/store/redis/link/keys.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { expect, inject, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 import { runOperator } from "../support/operator.js";
@@ -23,7 +23,6 @@ it("coatcheck audit --since counts by the clock of the entries, and not by the o
       createRedisStore({
         dangerousRedis: true,
         ...options,
-        commandTimeoutMs: 10_000,
         url,
         namespace,
       }),

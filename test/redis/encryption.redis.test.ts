@@ -41,7 +41,6 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
     createStore: (options) => {
       const store = createRedisStore({
         ...options,
-        commandTimeoutMs: 10_000,
         url,
         namespace,
         dangerousRedis: true,

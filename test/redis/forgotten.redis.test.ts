@@ -1,4 +1,4 @@
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { partitionOf } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
 import { createKeySpace } from "#server/store/redis/link/keys.js";
@@ -8,6 +8,7 @@ import { Propagation } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { freshNamespace } from "../../fixtures/replica.js";
 import { createService, say, warm } from "../../fixtures/services.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";

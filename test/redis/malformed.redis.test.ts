@@ -1,6 +1,6 @@
 // Redis only: what is no token costs the store nothing (S-03, B-09).
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import {
   RevokeSessionRequest,
@@ -15,6 +15,7 @@ import {
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { ManualClock } from "../../fixtures/manual-clock.js";
 import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { SEED } from "../../fixtures/seed.js";
@@ -80,7 +81,6 @@ describe("10,000 random byte strings for a token", () => {
         createRedisStore({
           dangerousRedis: true,
           ...options,
-          commandTimeoutMs: 10_000,
           url: redis.url,
           // It stands still, so that the store does not look at Redis again after a minute.
           clock: new ManualClock(),

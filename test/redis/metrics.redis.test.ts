@@ -1,9 +1,9 @@
 // Redis only: the metrics that need a store in another process.
 
-import { createAuthority } from "#server/authority/create-authority.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { parseSeries, scrape, valueOf } from "../../fixtures/prometheus.js";
 import { startRedisServer } from "../../fixtures/redis-server.js";
@@ -18,7 +18,6 @@ describe("the metrics of a replica on Redis", () => {
         createRedisStore({
           dangerousRedis: true,
           ...options,
-          commandTimeoutMs: 10_000,
           url: redis.url,
         }),
     });

@@ -8,7 +8,6 @@ import { useStore } from "./use-store.js";
 useStore((options) =>
   createRedisStore({
     ...options,
-    commandTimeoutMs: 10_000,
     dangerousRedis: true,
     url: inject("redisUrl"),
     namespace: freshNamespace(),

@@ -13,7 +13,6 @@ useStore((options) =>
   createRedisStore({
     dangerousRedis: true,
     ...options,
-    commandTimeoutMs: 10_000,
     url,
     namespace: `op-${randomUUID().slice(0, 8)}:`,
   }),

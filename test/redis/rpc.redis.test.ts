@@ -1,6 +1,5 @@
 import { randomUUID } from "node:crypto";
 
-import { createAuthority } from "#server/authority/create-authority.js";
 import { subjectPartition } from "#server/session/partition.js";
 import { createKeySpace } from "#server/store/redis/link/keys.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
@@ -8,6 +7,7 @@ import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { startRedisServer } from "../../fixtures/redis-server.js";
@@ -18,12 +18,7 @@ import { useStore } from "./use-store.js";
 // authorities share a namespace of their own.
 const url = inject("redisUrl");
 const namespace = `rpc-${randomUUID().slice(0, 8)}:`;
-useStore((options) =>
-  createRedisStore({
-    ...{ ...options, url, namespace },
-    ...{ dangerousRedis: true, commandTimeoutMs: 10_000 },
-  }),
-);
+useStore((options) => createRedisStore({ ...options, url, namespace, dangerousRedis: true }));
 
 await import("../rpc/create-session.test.js");
 await import("../rpc/validate-session.test.js");
@@ -50,7 +45,6 @@ describe("an authority whose Redis had a clock that was an hour ahead (R6)", () 
           ...options,
           url,
           namespace: own,
-          commandTimeoutMs: 10_000,
         }),
     });
     const api = new SessionApi(authority.address);
@@ -109,7 +103,6 @@ describe("an authority whose Redis is away", () => {
           dangerousRedis: true,
           ...options,
           url: `redis://127.0.0.1:${redis.port}`,
-          commandTimeoutMs: 10_000,
         }),
     });
     const api = new SessionApi(authority.address);
@@ -139,8 +132,6 @@ describe("an authority whose Redis is away", () => {
           dangerousRedis: true,
           ...options,
           url: `redis://127.0.0.1:${redis.port}`,
-          // Long enough for a busy machine.
-          commandTimeoutMs: 10_000,
         }),
     });
     const api = new SessionApi(authority.address);

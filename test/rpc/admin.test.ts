@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
   type AuditEvent,
@@ -21,6 +21,7 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { createService, say, warm } from "../../fixtures/services.js";
 import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";

@@ -1,9 +1,10 @@
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { DAY_MS, HOUR_MS } from "#server/store/statistics.js";
 import { type GetStatsResponse, ListAuditEventsRequest, RevocationReason } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { ManualClock } from "../../fixtures/manual-clock.js";
 import { scrape, valueOf } from "../../fixtures/prometheus.js";
 import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
@@ -22,7 +23,6 @@ beforeEach(async () => {
     createStore: (options) => createMemoryStore({ ...options, clock, reapIntervalMs: 0 }),
     metricsListen: { host: "127.0.0.1", port: 0 },
     policies: { week: { idleTimeoutMs: 0, absoluteTimeoutMs: 7 * DAY_MS } },
-    limits: { eventLoopDelayMaxMs: 0 },
     log,
   });
   api = new SessionApi(authority.address);

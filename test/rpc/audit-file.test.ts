@@ -4,10 +4,11 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { ROOT } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { SessionApi } from "../../fixtures/session-api.js";

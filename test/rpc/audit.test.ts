@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import type { MethodName } from "#server/rpc/admission/methods.js";
 import {
@@ -18,6 +18,7 @@ import {
 } from "@coatcheck/proto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { ROLES } from "#server/callers/caller.js";
 import { RPC_METHODS, methodAt, type MethodName } from "#server/rpc/admission/methods.js";
@@ -44,6 +44,7 @@ import {
 import { Client, credentials, type ServiceError, status as GrpcCode } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import {
   bearer,
   callersSection,

@@ -1,11 +1,11 @@
 // The SDK with a cold cache at a real authority (P-111, P-113).
 
-import { createAuthority } from "#server/authority/create-authority.js";
 import { partitionOf } from "#server/session/partition.js";
 import type { ValidateCommand } from "#server/store/commands/validate-session.js";
 import { createSessionClient, type Validation } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { startCutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { ManualClock } from "../../fixtures/manual-clock.js";
@@ -21,7 +21,7 @@ async function start(limits: object = {}) {
   const authority = await createAuthority({
     createStore: wrappedStore(intercept),
     metricsListen: { host: "127.0.0.1", port: 0 },
-    limits: { eventLoopDelayMaxMs: 0, missesPerCallerMax: 0, ...limits },
+    limits: { missesPerCallerMax: 0, ...limits },
   });
   const proxy = await startCutProxy({ targetPort: Number(authority.address.split(":").at(-1)) });
   const clock = new ManualClock(Date.now() + 600_000);

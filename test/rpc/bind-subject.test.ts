@@ -1,10 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import type { PolicyOverrides } from "#server/configuration/policies.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
@@ -17,6 +13,7 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { mintSessionId } from "#server/session/token.js";
 import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.js";
 import {
@@ -12,6 +12,7 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,

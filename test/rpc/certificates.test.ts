@@ -2,12 +2,13 @@ import { appendFileSync, copyFileSync, mkdirSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { connect, type ConnectionOptions } from "node:tls";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { createLog } from "#server/telemetry/logging.js";
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,

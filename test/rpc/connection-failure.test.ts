@@ -4,7 +4,7 @@ import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:
 import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import {
   type ClientCredentials,
   type ConnectionFailure,
@@ -14,6 +14,7 @@ import {
 } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,

@@ -3,15 +3,12 @@
 import { connect as connectHttp2, type IncomingHttpHeaders } from "node:http2";
 import { connect as connectTcp } from "node:net";
 
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
 import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { TestCa } from "../../fixtures/certificates.js";
 import { eventually } from "../../fixtures/eventually.js";

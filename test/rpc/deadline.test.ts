@@ -1,6 +1,5 @@
 // No work for who has stopped waiting, S-41, R7.
 
-import { createAuthority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { createAdminService } from "#server/rpc/admin/admin-service.js";
 import { createMigrationHandlers } from "#server/rpc/migration/migration-handlers.js";
@@ -24,6 +23,7 @@ import {
 } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { readFailure, SessionApi } from "../../fixtures/session-api.js";
 import { wrappedStore } from "../../fixtures/wrapped-store.js";

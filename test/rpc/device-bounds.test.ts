@@ -1,8 +1,9 @@
-import { createAuthority, type Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { createService, warm } from "../../fixtures/services.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";

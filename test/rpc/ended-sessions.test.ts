@@ -1,7 +1,7 @@
-import { createAuthority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { expect, it, onTestFinished } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { createService, warm } from "../../fixtures/services.js";
 
@@ -12,7 +12,6 @@ it("onEnded tells an expiry, and none of a session that was used elsewhere or ca
   const deadlines: (() => void)[] = [];
   const authority = await createAuthority({
     clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
-    limits: { eventLoopDelayMaxMs: 0 },
     policies: {
       default: { idleTimeoutMs: IDLE_MS },
       lenient: { idleTimeoutMs: IDLE_MS, recoveryWindowMs: 3_600_000 },

@@ -1,9 +1,10 @@
 import { systemRandomness } from "#client/base/random.js";
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { parseToken } from "#server/session/token.js";
 import { RotationTrigger } from "@coatcheck/proto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 import { wrappedStore } from "../../fixtures/wrapped-store.js";
 import { changingBits, secretBytes } from "../support/bits.js";
@@ -30,7 +31,7 @@ beforeAll(async () => {
       },
     }),
     policies: { default: { maxSessionsPerSubject: 0, recoveryWindowMs: 60_000 } },
-    limits: { eventLoopDelayMaxMs: 0, createsPerSubjectMax: 0 },
+    limits: { createsPerSubjectMax: 0 },
   });
   api = new SessionApi(authority.address);
 });

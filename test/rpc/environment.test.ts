@@ -1,8 +1,9 @@
 import { createServer, type Server } from "node:net";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { startChild } from "../../fixtures/child.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { createService } from "../../fixtures/services.js";

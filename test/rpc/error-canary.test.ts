@@ -1,7 +1,7 @@
 // A canary in the message of whatever can be thrown, in every layer: it must not be on the wire
 // and not in the log (S-44, INC-10).
 
-import { createAuthority, type Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import type { Store } from "#server/store/store.js";
 import { createLog } from "#server/telemetry/logging.js";
 import {
@@ -14,6 +14,7 @@ import {
 import { Client, credentials, type ServiceError } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { startChild } from "../../fixtures/child.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { scrape } from "../../fixtures/prometheus.js";

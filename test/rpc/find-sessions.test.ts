@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
   type CreateSessionRequest,
@@ -15,6 +15,7 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";
 import { withAuthority } from "./with-authority.js";

@@ -3,7 +3,7 @@
 import { connect, type ClientHttp2Session, constants, type IncomingHttpHeaders } from "node:http2";
 import { gzipSync } from "node:zlib";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import {
   ListAuditEventsRequest,
   ValidateSessionRequest,
@@ -13,6 +13,7 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { heapBytes } from "../../fixtures/heap-bytes.js";

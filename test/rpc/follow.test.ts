@@ -1,7 +1,7 @@
 // A service with the role of a validator alone follows sessions, as its SDK does and as a raw caller.
 
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import {
   type FollowedSession,
   ListAuditEventsRequest,
@@ -14,6 +14,7 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,

@@ -2,10 +2,11 @@
 
 import { connect as connectTcp, type Socket } from "node:net";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import {
   callHead,

@@ -1,10 +1,11 @@
 // Asks as a stranger can: health is the one service that asks for no identity.
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { heapBytes } from "../../fixtures/heap-bytes.js";
 

@@ -1,9 +1,10 @@
 import { randomBytes, randomUUID } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 

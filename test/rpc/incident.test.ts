@@ -1,10 +1,6 @@
 // The incident mode, as replicas, callers and SDKs meet it.
 
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import type { Store } from "#server/store/store.js";
 import {
@@ -17,6 +13,7 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { createService, warm } from "../../fixtures/services.js";
 import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";

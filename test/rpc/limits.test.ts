@@ -4,11 +4,7 @@ import { connect as connectHttp2 } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { formatToken, mintSessionId, randomSecret } from "#server/session/token.js";
 import {
   CreateSessionRequest,
@@ -26,6 +22,7 @@ import {
 import { type ClientOptions, credentials, InterceptingCall, status as Status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { heapBytes } from "../../fixtures/heap-bytes.js";
 import { createService } from "../../fixtures/services.js";

@@ -1,8 +1,9 @@
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { createSessionClient, type SessionClient, type Tenants } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { msUntilDropped, say, warm } from "../../fixtures/services.js";
@@ -30,7 +31,6 @@ async function start(tenants: Tenants) {
   const authority = await createAuthority({
     configurationPath: file.path,
     createStore: storeUnderTest.create,
-    limits: { eventLoopDelayMaxMs: 0 },
   });
   onTestFinished(async () => {
     await authority.close();

@@ -6,11 +6,7 @@ import { request as httpRequest } from "node:http";
 import { get, type RequestOptions } from "node:https";
 import { connect } from "node:net";
 
-import {
-  createAuthority,
-  type Authority,
-  type AuthorityOptions,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { INSTRUMENTS, MEASURED, prometheusName } from "#server/telemetry/instruments.js";
 import {
@@ -23,6 +19,7 @@ import {
 import { Metadata } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { TestCa, type Certificate } from "../../fixtures/certificates.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { declared, parseSeries, scrape, valueOf } from "../../fixtures/prometheus.js";

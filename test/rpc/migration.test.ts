@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { floorMillis, millisToDuration, millisToTimestamp } from "#server/codec/convert.js";
 import { partitionOf } from "#server/session/partition.js";
@@ -16,6 +16,7 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { exchange, importOne, logOut } from "../../fixtures/migration.js";
 import { invoke, SessionApi } from "../../fixtures/session-api.js";
 import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";
@@ -41,7 +42,7 @@ beforeEach(async () => {
       strict: { rotationGraceMs: 0 },
       single: { maxSessionsPerSubject: 1 },
     },
-    limits: { eventLoopDelayMaxMs: 0, storeWaitMaxMs: 10_000, emptyRevocationsPerCallerMax: 1 },
+    limits: { emptyRevocationsPerCallerMax: 1 },
   });
   api = new SessionApi(authority.address);
 });

@@ -2,15 +2,12 @@
 
 import { randomUUID } from "node:crypto";
 
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { type Child, startChild, startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { SessionApi } from "../../fixtures/session-api.js";

@@ -1,9 +1,10 @@
 import { randomUUID } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { startChild } from "../../fixtures/child.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { SessionApi } from "../../fixtures/session-api.js";

@@ -2,9 +2,10 @@
 
 import { inspect } from "node:util";
 
-import { createAuthority } from "#server/authority/create-authority.js";
 import { readEnvironment } from "#server/configuration/environment/read-environment.js";
 import { afterEach, describe, expect, it, vi } from "vitest";
+
+import { createAuthority } from "../../fixtures/authority.js";
 
 afterEach(() => {
   vi.unstubAllEnvs();

@@ -2,12 +2,13 @@
 
 import { randomUUID } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { subjectsOf } from "#server/cli/probe/issuer.js";
 import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
 import { credentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
@@ -59,8 +60,6 @@ beforeAll(async () => {
   authority = await createAuthority({
     configurationPath: configuration.path,
     tls: { certPath, keyPath },
-    // A busy machine makes the event loop late, and lists are the first that a late one sheds.
-    limits: { eventLoopDelayMaxMs: 0 },
   });
   proxy = await startCutProxy({ targetPort: authority.port });
   auditor = new SessionApi(authority.address, {

@@ -1,11 +1,11 @@
 // The stage that a revocation has reached when its caller is answered (I13).
 
 import type { Authority, AuthorityOptions } from "#server/authority/authority.js";
-import { createAuthority } from "#server/authority/create-authority.js";
 import type { Store } from "#server/store/store.js";
 import { Propagation, RevokeAllSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { createService } from "../../fixtures/services.js";
 import { invoke, SessionApi } from "../../fixtures/session-api.js";

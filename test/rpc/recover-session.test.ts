@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { type AuthorityOptions, createAuthority } from "#server/authority/create-authority.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { Store } from "#server/store/store.js";
@@ -13,6 +13,7 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { boundStore } from "../../fixtures/wrapped-store.js";
 

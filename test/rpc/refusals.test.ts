@@ -1,7 +1,7 @@
 // Refusals that an SDK finds in answers it has: audited and counted here, and never a use (S-31).
 
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { mintSessionId } from "#server/session/token.js";
 import {
   type AuditEvent,
@@ -13,6 +13,7 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,

@@ -1,10 +1,6 @@
 import { readFileSync } from "node:fs";
 
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
@@ -16,6 +12,7 @@ import {
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { boundStore, wrappedStore } from "../../fixtures/wrapped-store.js";

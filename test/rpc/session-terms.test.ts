@@ -3,7 +3,7 @@
 
 import { randomUUID } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import {
   BindingMode,
   type CreateSessionRequest,
@@ -17,6 +17,7 @@ import {
 } from "@coatcheck/proto";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { createService } from "../../fixtures/services.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";

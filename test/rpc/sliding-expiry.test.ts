@@ -1,12 +1,13 @@
 // The idle timeout from end to end (S-17). The default policy has 30 minutes, and writes a use once a minute.
 
 import { systemClock } from "#client/base/clock.js";
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { floorMillis } from "#server/codec/convert.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { ManualClock } from "../../fixtures/manual-clock.js";
 import { createService, warm } from "../../fixtures/services.js";
@@ -24,7 +25,6 @@ beforeEach(async () => {
   clock = new ManualClock(TEN_O_CLOCK);
   authority = await createAuthority({
     createStore: (options) => createMemoryStore({ ...options, clock, reapIntervalMs: 0 }),
-    limits: { eventLoopDelayMaxMs: 0 },
   });
   api = new SessionApi(authority.address);
 });

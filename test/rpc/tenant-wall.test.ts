@@ -1,7 +1,8 @@
-import { createAuthority, type Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { createService } from "../../fixtures/services.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 

@@ -9,11 +9,7 @@ import {
 import { connect as connectTcp, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import type { LimitOverrides } from "#server/configuration/limits.js";
 import {
   BatchValidateSessionsRequest,
@@ -24,6 +20,7 @@ import {
 import { credentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { TestCa } from "../../fixtures/certificates.js";
 import { eventually } from "../../fixtures/eventually.js";
 import {

@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from "node:crypto";
 
-import { type Authority, createAuthority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { silentLog } from "#server/base/log.js";
 import type { SessionStore } from "#server/store/session-store.js";
 import {
@@ -22,6 +22,7 @@ import {
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { SEED } from "../../fixtures/seed.js";
 import { drawBytes, seededRandom } from "../../fixtures/seeded-random.js";

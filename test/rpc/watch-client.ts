@@ -1,4 +1,4 @@
-import { createAuthority, type AuthorityOptions } from "#server/authority/create-authority.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.js";
 import {
   ErrorInfo,
@@ -19,6 +19,7 @@ import {
   status as GrpcCode,
 } from "@grpc/grpc-js";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { StuckWatch } from "../support/stuck-watch.js";
 
 /** The status of a failed call, with its details. */

@@ -1,12 +1,9 @@
 import { randomUUID } from "node:crypto";
 
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { afterAll, beforeAll, beforeEach } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
@@ -31,8 +28,6 @@ export function withAuthority(
     authority = await createAuthority({
       createStore: storeUnderTest.create,
       policies,
-      // A busy machine makes the event loop late, and lists are the first that a late one sheds.
-      limits: { eventLoopDelayMaxMs: 0 },
     });
     api = new SessionApi(authority.address);
   });

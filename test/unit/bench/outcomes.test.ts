@@ -1,4 +1,3 @@
-import { createAuthority } from "#server/authority/create-authority.js";
 import { connect } from "#server/cli/operator/connection.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
@@ -11,6 +10,7 @@ import {
 } from "../../../bench/ghz/outcomes.js";
 import { closedLoop } from "../../../bench/load/closed-loop.js";
 import { validateRequests } from "../../../bench/load/requests.js";
+import { createAuthority } from "../../../fixtures/authority.js";
 import { ROOT } from "../../../fixtures/child.js";
 
 function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () => void {
