@@ -17,7 +17,7 @@ const PACKAGE_DIRS = {
   "client/**/*.ts": ["client"],
   "server/**/*.ts": ["server"],
   // They see everything, nothing sees them.
-  "{demo,examples,fixtures,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
+  "{demo,fixtures,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
 };
 
 const GRPC = "^@grpc/|^grpc-health-check$";

@@ -1,5 +1,5 @@
 // `npm run check`: everything static, one line per step. A failing step prints what its tool
-// said and the others still run, so that one run shows everything there is to mend.
+// said and the others still run, so that one run shows everything there is to fix.
 // `npm run check -- --report <file>` also writes {"passed": n, "failed": n, "failures": [step…]} for CI.
 
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -8,20 +8,20 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { BASELINE, GENERATED, generateInto } from "./contract.js";
-import { ROOT, runTool, type ToolResult } from "./run-tool.js";
+import { ROOT, runTool, runToolAsync, type ToolResult } from "./run-tool.js";
 
 interface Step {
   readonly name: string;
-  readonly run: () => ToolResult;
+  readonly run: () => ToolResult | Promise<ToolResult>;
 }
 
-const STEPS: readonly Step[] = [
+const TYPES = tool("types", "tsc", "--build");
+const ESLINT = tool("eslint", "eslint", "--max-warnings=0", ".");
+const OTHERS: readonly Step[] = [
   { name: "generated code is current", run: generatedIsCurrent },
   tool("buf lint", "buf", "lint"),
   { name: "buf breaking", run: breaking },
   tool("buf format", "buf", "format", "--diff", "--exit-code", "--path", "proto/coatcheck"),
-  tool("types", "tsc", "--build"),
-  tool("eslint", "eslint", "--max-warnings=0", "."),
   tool("dead code", "knip", "--config", "scripts/knip.jsonc"),
   tool("code for tests alone", "knip", "--production", "--config", "scripts/knip-product.jsonc"),
   tool("prettier", "prettier", "--check", "--log-level=warn", "."),
@@ -33,13 +33,22 @@ const STEPS: readonly Step[] = [
   tool("publint server", "publint", "--strict", "server"),
 ];
 
-main();
+await main();
 
-function main(): void {
+async function main(): Promise<void> {
   const { values } = parseArgs({ options: { report: { type: "string" } } });
-  const failures = STEPS.filter((step) => !report(step)).map(({ name }) => name);
+  const failures: string[] = [];
+  let passed = 0;
+  async function runInOrder(steps: readonly Step[]): Promise<void> {
+    for (const step of steps) {
+      if (await report(step)) passed += 1;
+      else failures.push(step.name);
+    }
+  }
+  // The compiler writes files that later steps read. ESLint takes as long as all others together.
+  await runInOrder([TYPES]);
+  await Promise.all([runInOrder([ESLINT]), runInOrder(OTHERS)]);
   const failed = failures.length;
-  const passed = STEPS.length - failed;
   console.log(`\n${passed} passed, ${failed} failed`);
   if (values.report !== undefined) {
     writeFileSync(values.report, JSON.stringify({ passed, failed, failures }));
@@ -47,9 +56,9 @@ function main(): void {
   process.exitCode = failed === 0 ? 0 : 1;
 }
 
-function report(step: Step): boolean {
+async function report(step: Step): Promise<boolean> {
   const startedAtMs = performance.now();
-  const { ok, output } = step.run();
+  const { ok, output } = await step.run();
   const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1);
   console.log(`${ok ? "ok  " : "FAIL"}  ${step.name.padEnd(28)} ${seconds.padStart(5)} s`);
   if (!ok) console.log(output.replaceAll(/^/gm, "      "));
@@ -57,7 +66,7 @@ function report(step: Step): boolean {
 }
 
 function tool(name: string, command: string, ...args: readonly string[]): Step {
-  return { name, run: () => runTool(command, args) };
+  return { name, run: () => runToolAsync(command, args) };
 }
 
 function attw(workspace: string, ...args: readonly string[]): Step {

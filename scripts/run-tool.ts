@@ -1,4 +1,4 @@
-import { spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { realpathSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
@@ -11,15 +11,26 @@ export interface ToolResult {
   readonly output: string;
 }
 
+const OPTIONS = { cwd: ROOT, encoding: "utf8", maxBuffer: 256 * 1024 * 1024 } as const;
+
 /** Runs an installed tool in the repository's root (or `cwd`) and waits for its end. */
 export function runTool(tool: string, args: readonly string[], cwd = ROOT): ToolResult {
-  const bin = realpathSync(`${ROOT}node_modules/.bin/${tool}`);
-  // buf links to a Node wrapper as the others do, so node runs them all.
-  const run = spawnSync(process.execPath, [bin, ...args], {
-    cwd,
-    encoding: "utf8",
-    maxBuffer: 256 * 1024 * 1024,
-  });
+  const run = spawnSync(process.execPath, [binOf(tool), ...args], { ...OPTIONS, cwd });
   const failure = run.error === undefined ? "" : `${run.error.message}\n`;
   return { ok: run.status === 0, output: failure + run.stdout + run.stderr };
+}
+
+/** Like `runTool`, without blocking. */
+export async function runToolAsync(tool: string, args: readonly string[]): Promise<ToolResult> {
+  return await new Promise((resolve) => {
+    execFile(process.execPath, [binOf(tool), ...args], OPTIONS, (error, stdout, stderr) => {
+      // The error's message includes stderr.
+      resolve({ ok: error === null, output: stdout + (error?.message ?? stderr) });
+    });
+  });
+}
+
+/** buf links to a Node wrapper as the other tools do, so node runs them all. */
+function binOf(tool: string): string {
+  return realpathSync(`${ROOT}node_modules/.bin/${tool}`);
 }

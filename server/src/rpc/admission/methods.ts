@@ -37,7 +37,7 @@ import type { SheddingClass } from "./shedding-order.js";
 export type TenantScope = "field" | "filter" | "optional" | "items" | "record" | "deployment";
 
 /** The weight of each item of a request, or of each entry of the page that it asks for. */
-export interface PerItem<Field> {
+interface PerItem<Field> {
   readonly of: Field;
   readonly each: number;
   /** The number where the request gives none. @default PAGE_SIZE_DEFAULT */
