@@ -72,7 +72,7 @@ export class FollowingStore {
         return pulled;
       },
       pullHistory: (...place) => log.pullHistory(...place),
-      onNotification: (listener) => log.onNotification(listener),
+      onNudge: (listener) => log.onNudge(listener),
     };
   }
 }

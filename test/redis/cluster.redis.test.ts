@@ -139,7 +139,7 @@ describe("a cluster of three", () => {
 
   it("tells of news on whichever node they happened", async () => {
     const nudged = new Set<number>();
-    const unsubscribe = store.log.onNotification((partition) => nudged.add(partition));
+    const unsubscribe = store.log.onNudge((partition) => nudged.add(partition));
 
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       await eventually(async () => {

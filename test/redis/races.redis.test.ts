@@ -116,7 +116,7 @@ describe("two replicas on one Redis", () => {
 
   it("tell each other of news through Pub/Sub", async () => {
     const nudges: number[] = [];
-    b.store.log.onNotification((partition) => nudges.push(partition));
+    b.store.log.onNudge((partition) => nudges.push(partition));
     // The subscriber connects beside; what it misses before is found by the timer.
     await eventually(async () => {
       await here.revokeSubject({ subject: SUBJECT });

@@ -45,7 +45,7 @@ async function startReplica(
   function follow(): void {
     log.pull(PARTITION, undefined, 1).catch(() => undefined);
   }
-  const unsubscribe = log.onNotification(follow);
+  const unsubscribe = log.onNudge(follow);
   const timer = options.pubSub === false ? undefined : setInterval(follow, 50);
   async function stop(): Promise<void> {
     unsubscribe();

@@ -39,7 +39,7 @@ async function start(): Promise<{ break: (layer: Layer, thrown: unknown) => void
         const value: unknown = Reflect.get(object, name, object);
         if (typeof value !== "function") return value;
         // Life-cycle and subscriptions go on: a test has to end.
-        if (name === "close" || name === "onNotification") return value.bind(object) as unknown;
+        if (name === "close" || name === "onNudge") return value.bind(object) as unknown;
         return (...parts: unknown[]): unknown => {
           if (broken?.layer === layer) throw broken.thrown;
           return Reflect.apply(value, object, parts);

@@ -64,7 +64,7 @@ const createStore: CreateStore = (options) => {
   return {
     ...boundStore(first),
     log: {
-      onNotification: () => () => undefined,
+      onNudge: () => () => undefined,
       pull: async (...question) => {
         if (isDeaf) throw new StoreUnavailableError("Cannot pull: the test cut it", "no");
         return await first.log.pull(...question);

@@ -48,7 +48,7 @@ describe("health", () => {
         return {
           ...boundStore(store),
           log: {
-            onNotification: (listener) => log.onNotification(listener),
+            onNudge: (listener) => log.onNudge(listener),
             pull: (...where) =>
               isAway ? Promise.reject(new StoreUnavailableError("away", "no")) : log.pull(...where),
             pullHistory: (...where) => log.pullHistory(...where),

@@ -197,7 +197,7 @@ export class Replica {
   #follow(partition: number): PartitionTail {
     const pull: RevocationLog["pull"] = async (_, from, limit) =>
       await Promise.resolve(this.#readLog(partition, from, limit));
-    const log: RevocationLog = { pull, pullHistory: pull, onNotification: () => () => undefined };
+    const log: RevocationLog = { pull, pullHistory: pull, onNudge: () => () => undefined };
     return new PartitionTail(partition, {
       log,
       clock: this.#clock,

@@ -17,6 +17,8 @@ const PAIRS = [
 
 /** Files that are about one build, and not about what passes between two. */
 const LEFT_OUT: Readonly<Record<string, string>> = {
+  "authorization.test.ts": "imports its own server's table of roles",
+  "deadline.test.ts": "builds its own server's admission control",
   "commonjs.test.ts": "compiles its own package",
   "metrics.test.ts": "compares the server's metrics with its own documents",
   "client-metrics.test.ts": "compares the SDK's metrics with its own documents",

@@ -52,5 +52,5 @@ export interface RevocationLog {
    * Calls `listener` when a partition probably has new events, from this replica or
    * another. A call may be lost without harm. Returns the function that unsubscribes.
    */
-  onNotification(listener: (partition: number) => void): () => void;
+  onNudge(listener: (partition: number) => void): () => void;
 }

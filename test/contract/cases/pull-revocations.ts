@@ -96,13 +96,13 @@ export function describeLog(test: ContractCase): void {
     test("nudges its listeners after an append, until they leave", async (world) => {
       const heard: number[] = [];
       const arrived = new Promise<void>((resolve) => {
-        world.store.log.onNotification((partition) => {
+        world.store.log.onNudge((partition) => {
           heard.push(partition);
           resolve();
         });
       });
       const never: number[] = [];
-      world.store.log.onNotification((partition) => never.push(partition))();
+      world.store.log.onNudge((partition) => never.push(partition))();
 
       await append(world, 1);
       await arrived;

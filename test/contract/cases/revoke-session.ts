@@ -114,7 +114,7 @@ export function describeRevoke(test: ContractCase): void {
       const session = await world.create();
 
       expect(
-        await world.revoke(session, { presentedDigest: freshDigest(), notifiesCaches: true }),
+        await world.revoke(session, { presentedDigest: freshDigest(), tellsCaches: true }),
       ).toEqual({
         kind: "not-found",
       });
@@ -130,10 +130,7 @@ export function describeRevoke(test: ContractCase): void {
     test("has caches ask anew about a session without a record, R1", async (world) => {
       const { sessionId } = world.createCommand();
 
-      const { revision } = mustBe(
-        await world.revoke({ sessionId }, { notifiesCaches: true }),
-        "told",
-      );
+      const { revision } = mustBe(await world.revoke({ sessionId }, { tellsCaches: true }), "told");
 
       expect(await world.events()).toMatchObject([
         { revision, kind: "changed", target: { kind: "session", sessionId }, tenantId: "" },
@@ -145,7 +142,7 @@ export function describeRevoke(test: ContractCase): void {
       const precondition = { tenantIds: ["globex", "initech"] };
 
       for (const session of [foreign, world.createCommand()]) {
-        mustBe(await world.revoke(session, { precondition, notifiesCaches: true }), "told");
+        mustBe(await world.revoke(session, { precondition, tellsCaches: true }), "told");
       }
 
       const told = (await world.events()).map(({ tenantId }) => tenantId);

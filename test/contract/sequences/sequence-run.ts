@@ -185,7 +185,7 @@ export class SequenceRun {
             sessionId: this.#ticket(step).sessionId,
             presentedDigest: step.variant % 2 === 0 ? undefined : this.#ticket(step).tokenDigest,
             precondition: preconditionOf(step),
-            notifiesCaches: step.variant % 3 === 0,
+            tellsCaches: step.variant % 3 === 0,
             cause: causeOf(step),
             request: this.#request(step),
             eventId: this.#eventId(),

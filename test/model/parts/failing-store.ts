@@ -204,7 +204,7 @@ export class FailingStore implements RevocationLog {
     return await this.pull(...where);
   }
 
-  onNotification(listener: (partition: number) => void): () => void {
+  onNudge(listener: (partition: number) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }

@@ -51,7 +51,7 @@ export async function batchRevokeSessions(
         presentedDigest: undefined,
         precondition: preconditionOf(context.caller, request),
         cause,
-        notifiesCaches: true,
+        tellsCaches: true,
         request: requestRecord({
           method: "BatchRevokeSessions",
           scope: [sessionId],

@@ -80,7 +80,7 @@ async function notifyCaches(
 ): Promise<RevokeResult> {
   const events = command.precondition?.tenantIds?.length ?? 1;
   await rates.admitUnknownSession(callerKey, events);
-  const result = await store.revoke({ ...command, notifiesCaches: true });
+  const result = await store.revoke({ ...command, tellsCaches: true });
   if (result.kind === "told") counters.countEvents(events);
   return result;
 }

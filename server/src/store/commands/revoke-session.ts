@@ -19,7 +19,7 @@ export interface RevokeCommand extends Audited, Conditional {
    * anew about the session, by one CHANGED event for each; without tenants all caches are, by
    * one. They may hold what a clock that went ahead has ended here, which is no event.
    */
-  readonly notifiesCaches?: boolean | undefined;
+  readonly tellsCaches?: boolean | undefined;
 }
 
 /** The result of a revocation. */

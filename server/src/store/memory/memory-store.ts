@@ -267,7 +267,7 @@ class ProcessStore implements MemoryStore {
     return {
       pull,
       pullHistory: pull,
-      onNotification: (listener) => this.#listeners.add(listener),
+      onNudge: (listener) => this.#listeners.add(listener),
     };
   }
 

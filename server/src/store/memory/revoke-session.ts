@@ -50,10 +50,10 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
 
 function withoutRecord(
   partition: MemoryPartition,
-  { sessionId, precondition, eventId, notifiesCaches }: RevokeCommand,
+  { sessionId, precondition, eventId, tellsCaches }: RevokeCommand,
   atMs: number,
 ): RevokeResult {
-  if (notifiesCaches !== true) return { kind: "no-record" };
+  if (tellsCaches !== true) return { kind: "no-record" };
   for (const [index, tenantId] of (precondition?.tenantIds ?? [""]).entries()) {
     const change = { eventId: `${eventId}.${index + 1}`, trigger: undefined, atMs };
     partition.appendChanged({ sessionId, tenantId }, change);

@@ -127,7 +127,7 @@ export class RedisLog implements RevocationLog {
     return await this.#pull(calls, { partition, from, limit });
   }
 
-  onNotification(listener: (partition: number) => void): () => void {
+  onNudge(listener: (partition: number) => void): () => void {
     return this.#listeners.add(listener);
   }
 

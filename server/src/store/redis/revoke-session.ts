@@ -25,7 +25,7 @@ export async function revokeSession(
       ...link.auditArgument(command.audit, command.cause.reasonAdmin),
       event: command.eventId,
       presented: command.presentedDigest,
-      tell: command.notifiesCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
+      tell: command.tellsCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
       ...encodePrecondition(command.precondition),
       ...encodeCause(command.cause),
     },

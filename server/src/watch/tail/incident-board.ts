@@ -88,7 +88,7 @@ export class IncidentBoard {
   /** Wraps the log, so that this board hears of every pull first. */
   observe(log: RevocationLog): RevocationLog {
     return {
-      onNotification: (listener) => log.onNotification(listener),
+      onNudge: (listener) => log.onNudge(listener),
       pull: async (partition, ...rest) =>
         await this.#hear(partition, () => log.pull(partition, ...rest)),
       pullHistory: async (partition, ...rest) =>

@@ -58,7 +58,7 @@ export class RevocationHub {
     if (this.#unsubscribe !== undefined) {
       return;
     }
-    this.#unsubscribe = this.#environment.log.onNotification((partition) => {
+    this.#unsubscribe = this.#environment.log.onNudge((partition) => {
       this.tails[partition]?.request();
     });
     this.#pullAll();

@@ -67,7 +67,7 @@ export class ScriptedLog implements RevocationLog {
     return result;
   }
 
-  onNotification(listener: (partition: number) => void): () => void {
+  onNudge(listener: (partition: number) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }

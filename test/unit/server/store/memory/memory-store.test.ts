@@ -156,7 +156,7 @@ describe("the memory store", () => {
   it("nudges once for a step that appends many events", async () => {
     const { store } = open();
     const heard: number[] = [];
-    store.log.onNotification((partition) => heard.push(partition));
+    store.log.onNudge((partition) => heard.push(partition));
     const sessions = Array.from({ length: 3 }, () => command());
     for (const session of sessions) {
       await store.sessions.create(session);

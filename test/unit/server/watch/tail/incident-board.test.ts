@@ -18,7 +18,7 @@ class Desk {
   readonly board = new IncidentBoard(this.clock, 3_000);
   readonly #pending: ((incident: IncidentMode | undefined) => void)[] = [];
   readonly #log: RevocationLog = this.board.observe({
-    onNotification: () => () => undefined,
+    onNudge: () => () => undefined,
     pull: (partition) =>
       new Promise<PullResult>((resolve) => {
         const head = { partition, generation: 1, sequence: 0 };
