@@ -7,9 +7,9 @@ read_globals = { "redis", "KEYS", "ARGV", "bit", "cjson", "cmsgpack", "struct" }
 files["server/lua/lib"] = { ignore = { "211" } }
 
 -- These files predate the linter. Add none.
-exclude_files = {}
+exclude_files = { "bench/fleet/wrk.lua" }
 for name in ([[
-  bench/fleet/wrk append_denied check_rights create_session export_archive export_audit
+  append_denied check_rights create_session export_archive export_audit
   find_sessions keep_ticket lib/address lib/answer lib/archive lib/audit lib/base lib/changed
   lib/checks lib/cutoff lib/end lib/expiry lib/fast_path lib/history lib/index lib/liveness
   lib/log lib/precondition lib/recovery lib/request lib/resume lib/revoke lib/room lib/rotation

@@ -5,6 +5,8 @@ import { dirname } from "node:path";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { parseCLI } from "vitest/node";
 
+// Rejects an invalid seed before anything else is printed.
+import "../fixtures/seed.js";
 import { openShipped } from "./model/parts/open-shipped.js";
 
 // Each folder of test/ is a project of the same name; the files at the top are the project "tidy".
@@ -95,17 +97,15 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
 }
 
 export default defineConfig(({ mode }) => ({
-  root: import.meta.dirname,
-  cacheDir: "../node_modules/.vite",
+  // Coverage can report a file that no test loads only if it is below the root.
+  root: dirname(import.meta.dirname),
   test: {
-    globalSetup: ["support/global-setup.ts"],
+    globalSetup: ["test/support/global-setup.ts"],
     // The default leaves a core to Vitest itself, but most tests wait for processes of their own.
     maxWorkers: availableParallelism() + 1,
     projects: projects(mode),
     coverage: {
-      allowExternal: true,
-      include: [`${dirname(import.meta.dirname)}/{client,server}/src/**/*.ts`],
-      reportsDirectory: "../coverage",
+      include: ["{client,server}/src/**/*.ts"],
       reporter: ["text-summary", "html", "lcovonly"],
     },
   },
