@@ -16,7 +16,7 @@ import { openShipped } from "./model/parts/open-shipped.js";
 const SLOW = [
   "fault/",
   ...["redis/cluster", "redis/sentinel", "redis/deposed-primary", "redis/store-state"],
-  ...["redis/doctor", "redis/fitness", "redis/import", "redis/operator", "redis/otlp"],
+  ...["redis/doctor", "redis/preflight", "redis/import", "redis/operator", "redis/otlp"],
   ...["redis/encryption", "redis/large-index", "redis/leaks", "redis/malformed", "redis/pasted"],
   ...["rpc/certificates", "rpc/commonjs", "rpc/demo", "rpc/heap", "rpc/main", "rpc/operator"],
   ...["rpc/flood", "rpc/probe", "rpc/production", "web/tabs", "readme"],

@@ -23,7 +23,7 @@ import {
 import { World } from "../contract/world.js";
 import { WallClock } from "../harness/site/wall-clock.js";
 import { ExchangeProxy } from "../support/exchange-proxy.js";
-import { LineProxy } from "../support/line-proxy.js";
+import { ConnectionProxy } from "../support/connection-proxy.js";
 import { SessionLoad } from "../support/session-load.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
@@ -58,8 +58,8 @@ async function startFollower(port: number): Promise<{ server: RedisServer; admin
   return { server, admin };
 }
 
-async function startProxy(port: number): Promise<LineProxy> {
-  const proxy = await LineProxy.start(port);
+async function startProxy(port: number): Promise<ConnectionProxy> {
+  const proxy = await ConnectionProxy.start(port);
   cleanups.push(async () => {
     await proxy.close();
   });

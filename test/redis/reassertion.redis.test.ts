@@ -20,7 +20,7 @@ import {
   type Ticket,
   World,
 } from "../contract/world.js";
-import { LineProxy } from "../support/line-proxy.js";
+import { ConnectionProxy } from "../support/connection-proxy.js";
 import { dump, loseSince } from "../support/redis-dump.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
@@ -214,7 +214,7 @@ describe("a revocation that a promoted Redis lacks", () => {
 
   it("is said again where its answer came too late for its caller", async () => {
     const { url } = await startServer();
-    const proxy = await LineProxy.start(Number(new URL(url).port));
+    const proxy = await ConnectionProxy.start(Number(new URL(url).port));
     cleanups.push(async () => {
       await proxy.close();
     });

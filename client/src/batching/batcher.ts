@@ -9,7 +9,7 @@ import { isRepeatedAfter, isSplitAfter, pauseMsAfter } from "./batch-failure.js"
 import { Lanes, type LaneItem } from "./lanes.js";
 
 /** The part of its deadline that a request waits for room. Then the authority's limits decide. */
-const ROOM_WAIT_PART = 0.25;
+const QUEUE_WAIT_FRACTION = 0.25;
 
 /** The part of its deadline that a request needs to be asked again. With less it only adds load. */
 const REPEAT_PART = 0.1;
@@ -65,7 +65,7 @@ export class Batcher {
     return await new Promise((resolve, reject) => {
       this.#lanes.add(outgoing.partition, {
         outgoing,
-        overdueAtMs: nowMs + deadlineMs * ROOM_WAIT_PART,
+        overdueAtMs: nowMs + deadlineMs * QUEUE_WAIT_FRACTION,
         endsAtMs: nowMs + deadlineMs,
         trace: context.active(),
         resolve,

@@ -58,8 +58,8 @@ export class Lanes<Item extends LaneItem> {
   #flush(lane: Lane<Item>): void {
     lane.timer?.cancel();
     lane.timer = undefined;
-    for (let room = this.#roomOf(lane); room > 0; room = this.#roomOf(lane)) {
-      const items = lane.waiting.splice(0, Math.min(room, ITEMS_MAX));
+    for (let free = this.#freeSlots(lane); free > 0; free = this.#freeSlots(lane)) {
+      const items = lane.waiting.splice(0, Math.min(free, ITEMS_MAX));
       this.#count(lane, items.length);
       this.#send(items, () => {
         this.#count(lane, -items.length);
@@ -87,7 +87,7 @@ export class Lanes<Item extends LaneItem> {
   }
 
   /** Returns the number of items that may be sent now; none if none waits. */
-  #roomOf({ waiting: [first], underWay }: Lane<Item>): number {
+  #freeSlots({ waiting: [first], underWay }: Lane<Item>): number {
     if (first === undefined) return 0;
     if (this.#clock.monotonicMs() >= first.overdueAtMs) return ITEMS_MAX;
     return Math.max(LANE_SHARE - underWay, UNDER_WAY_MAX - this.#underWay);

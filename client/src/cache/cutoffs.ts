@@ -140,14 +140,14 @@ function exempt(
  * undoes it no more than if it had come in time.
  */
 function bindExempt(
-  spared: Cutoff["except"],
+  exempted: Cutoff["except"],
   { target }: RevocationEvent,
   bound: Revision | undefined,
 ): Cutoff["except"] {
-  if (bound === undefined || spared.size === 0) return spared;
+  if (bound === undefined || exempted.size === 0) return exempted;
   const ids = target.kind === "subject" ? target.except : [];
   return new Map(
-    [...spared].map(([id, own]) => [id, ids.includes(id) ? own : laterRevision(own, bound)]),
+    [...exempted].map(([id, own]) => [id, ids.includes(id) ? own : laterRevision(own, bound)]),
   );
 }
 

@@ -250,10 +250,10 @@ export class Followers {
     grounds: ValidationResult["grounds"],
   ): void {
     // An answer about a followed session brings none: the one known keeps its old deadlines.
-    const isTold = session !== follower.session;
+    const hasSessionData = session !== follower.session;
     follower.session = session;
     follower.tokenFamily = grounds?.facts.tokenFamily;
-    if (grounds !== undefined && isTold && !superseded) {
+    if (grounds !== undefined && hasSessionData && !superseded) {
       const { sentAt: at, facts } = grounds;
       follower.authorityTime = { ms: deadlineMs(session) - facts.validForMs, at };
     }

@@ -30,10 +30,10 @@ export class Coverage {
    * Learns what a stream or a Sync covers. Returns false if it may not continue the position. An
    * authority of before does not say, and may have left out any tenant.
    */
-  meet(told: Tenants = []): boolean {
+  meet(reported: Tenants = []): boolean {
     if (this.#isNamed) return true;
-    this.#tenants ??= told;
-    return keyOf(this.#tenants) === keyOf(told);
+    this.#tenants ??= reported;
+    return keyOf(this.#tenants) === keyOf(reported);
   }
 
   /** Forgets what was told, together with the position. */

@@ -104,10 +104,10 @@ function fromFailure(
   error: Pick<ServiceError, "code" | "details">,
   { info, retryAfterMs }: Details,
 ): SessionAuthorityError {
-  const told = info && REASONS.get(info.reason);
-  const isLost = told === undefined && error.code === Code.UNAVAILABLE;
+  const recognized = info && REASONS.get(info.reason);
+  const isLost = recognized === undefined && error.code === Code.UNAVAILABLE;
   return new SessionAuthorityError({
-    ...(told ?? CODES.get(error.code) ?? { reason: "internal", applied: "unknown" }),
+    ...(recognized ?? CODES.get(error.code) ?? { reason: "internal", applied: "unknown" }),
     message: `${method} failed: ${isLost ? CONNECTION_FAILURES["connection-lost"] : error.details}`,
     retryable: error.code === Code.UNAVAILABLE,
     retryAfterMs,
@@ -123,8 +123,8 @@ function fromFailure(
 export function fromUnsentCall(method: string, error: ServiceError): SessionAuthorityError {
   const { code, details } = error;
   if (code === Code.DEADLINE_EXCEEDED) return neverConnected(method, "connect-timeout");
-  const told = connectionFailureOf(details);
-  if (told !== undefined) return neverConnected(method, told);
+  const recognized = connectionFailureOf(details);
+  if (recognized !== undefined) return neverConnected(method, recognized);
   // Such as a call that waited on a channel when that was dialled again.
   if (code === Code.UNAVAILABLE) return neverConnected(method, "connection-failed");
   return new SessionAuthorityError({

@@ -42,8 +42,8 @@ export function tooManyCalls(): SessionAuthorityError {
 }
 
 /** The failure of a call whose every answer had to be discarded. */
-export function unusableAnswers(questions: number): SessionAuthorityError {
-  return failure("unusable-reply", `Cannot validate: ${questions} answers were out of date`);
+export function unusableAnswers(requests: number): SessionAuthorityError {
+  return failure("unusable-reply", `Cannot validate: ${requests} answers were out of date`);
 }
 
 function givenUp(): SessionAuthorityError {

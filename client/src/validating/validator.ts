@@ -178,7 +178,7 @@ export class Validator {
 
   async #fromAuthority(asked: ValidationInput): Promise<ValidationResult> {
     const key = keyOf(asked);
-    for (let questions = 1; ; questions += 1) {
+    for (let requests = 1; ; requests += 1) {
       const refusal = this.#held.find(key);
       if (refusal !== undefined) return this.#unanswered(asked, refusal);
       const flight = this.#board(asked, key);
@@ -187,7 +187,7 @@ export class Validator {
       if (outcome.kind === "failed") return this.#unanswered(asked, outcome.error);
       const answer = this.#judge(asked, flight, outcome.arrival);
       if (answer !== "ask-again") return answer;
-      if (questions >= REQUESTS_MAX) return this.#unanswered(asked, unusableAnswers(questions));
+      if (requests >= REQUESTS_MAX) return this.#unanswered(asked, unusableAnswers(requests));
     }
   }
 

@@ -52,8 +52,8 @@ export class SessionRefusal extends Error {
 
   constructor(code: RefusalCode, { ended, retryAfterMs = 0, cause }: RefusalDetails = {}) {
     const [status, sentence] = ANSWERS[code];
-    const told = ended?.reasonUser ?? "";
-    super(told === "" ? sentence : told, cause === undefined ? undefined : { cause });
+    const userMessage = ended?.reasonUser ?? "";
+    super(userMessage === "" ? sentence : userMessage, cause === undefined ? undefined : { cause });
     this.code = code;
     this.status = status;
     this.ended = ended;

@@ -75,8 +75,8 @@ export class FileSink {
   #written = 0;
   #trouble: string | undefined;
   #missed = 0;
-  #missedTold = 0;
-  #missedToldAtMs = -Infinity;
+  #missedLogged = 0;
+  #missedLoggedAtMs = -Infinity;
 
   constructor(options: FileSinkOptions) {
     this.#options = options;
@@ -202,13 +202,13 @@ export class FileSink {
   #logMissed(): void {
     const { clock, log, words } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (this.#missed > this.#missedTold && nowMs - this.#missedToldAtMs >= MISSED_LINE_MS) {
+    if (this.#missed > this.#missedLogged && nowMs - this.#missedLoggedAtMs >= MISSED_LINE_MS) {
       log.warn(
-        { missed: this.#missed - this.#missedTold },
+        { missed: this.#missed - this.#missedLogged },
         `${words.entries} went before they could be written to the file`,
       );
-      this.#missedTold = this.#missed;
-      this.#missedToldAtMs = nowMs;
+      this.#missedLogged = this.#missed;
+      this.#missedLoggedAtMs = nowMs;
     }
   }
 }

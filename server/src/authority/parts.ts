@@ -170,7 +170,7 @@ function buildCalls(
     admission: new AdmissionControl({ authentication, connections, overload }),
     grants,
     denied: new DeniedCalls(trail),
-    reported: new DeniedCalls({ ...trail, room: REPORTED }),
+    reported: new DeniedCalls({ ...trail, capacity: REPORTED }),
     meter: measured.calls,
     tracer,
   };

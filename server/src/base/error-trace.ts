@@ -21,10 +21,10 @@ export function traceOf(thrown: unknown, framesMax = FRAMES_MAX): string {
   const stack = thrown.stack ?? "";
   const message = stack.indexOf(thrown.message);
   const frames = message < 0 ? "" : stack.slice(message + thrown.message.length);
-  const told = frames
+  const locations = frames
     .split("\n")
     .filter((line) => FRAME.test(line))
     .slice(0, framesMax)
     .map((line) => line.trim());
-  return [thrown.constructor.name, ...told].join(" | ");
+  return [thrown.constructor.name, ...locations].join(" | ");
 }

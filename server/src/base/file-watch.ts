@@ -27,16 +27,16 @@ export function watchFiles(
   intervalMs: number,
   onChange: () => void,
 ): FileWatch {
-  let told = stateOf(paths);
-  let seen = told;
+  let reported = stateOf(paths);
+  let seen = reported;
   let timer = systemClock.setTimer(intervalMs, look);
 
   function look(): void {
     const now = stateOf(paths);
     const isSettled = now === seen;
-    const hasChanged = isSettled && now !== told;
+    const hasChanged = isSettled && now !== reported;
     seen = now;
-    if (isSettled) told = now;
+    if (isSettled) reported = now;
     timer = systemClock.setTimer(isSettled ? intervalMs : SETTLE_MS, look);
     if (hasChanged) onChange();
   }

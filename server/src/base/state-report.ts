@@ -47,9 +47,9 @@ export class StateReport {
   #refilledAtMs: number;
   #isStopped = false;
 
-  constructor(clock: Clock, tell: (state: ReportedState) => void) {
+  constructor(clock: Clock, logState: (state: ReportedState) => void) {
     this.#clock = clock;
-    this.#logState = tell;
+    this.#logState = logState;
     this.#troubledAtMs = clock.monotonicMs();
     this.#refilledAtMs = this.#troubledAtMs;
     this.#alarm = new Alarm(clock, () => {

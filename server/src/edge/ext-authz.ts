@@ -90,19 +90,19 @@ function toResponse({ refusal, identity, assertion, cookies }: Decision, sent: T
   if (cookies.length > 0) forUser.push(option(["cache-control", "no-store"]));
   else if (identity !== undefined)
     forUser.push(option(["cache-control", "no-store"], "ADD_IF_ABSENT"));
-  const told = identityHeaders(identity, assertion);
+  const injected = identityHeaders(identity, assertion);
   const named = new Set([
-    ...Object.keys(told),
+    ...Object.keys(injected),
     ...Object.keys(sent).filter((name) => IDENTITY_HEADER.test(name)),
   ]);
   return {
     status: { code: status.OK },
     okResponse: {
-      headers: Object.entries(told)
+      headers: Object.entries(injected)
         .filter(([, value]) => value !== "")
         .map((header) => option(header)),
       // Envoy removes after it has set.
-      headersToRemove: [...named].filter((name) => (told[name] ?? "") === ""),
+      headersToRemove: [...named].filter((name) => (injected[name] ?? "") === ""),
       responseHeadersToAdd: forUser,
     },
   };

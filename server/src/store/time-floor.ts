@@ -17,18 +17,18 @@ const RATE = 1 - 1e-3;
 
 /** The earliest that the time of one partition can be. */
 export class TimeFloor {
-  #toldMs = -Infinity;
+  #reportedMs = -Infinity;
   #receivedAtMs = 0;
 
   /** Returns the floor at a reading of the monotonic clock, in whole ms since the Unix epoch. */
   at(monotonicMs: number): number {
-    return Math.floor(this.#toldMs + (monotonicMs - this.#receivedAtMs) * RATE);
+    return Math.floor(this.#reportedMs + (monotonicMs - this.#receivedAtMs) * RATE);
   }
 
   /** Takes in a time that was told, at the reading of the monotonic clock when it arrived. */
-  raise(toldMs: number, monotonicMs: number): void {
-    if (toldMs > this.at(monotonicMs)) {
-      this.#toldMs = toldMs;
+  raise(reportedMs: number, monotonicMs: number): void {
+    if (reportedMs > this.at(monotonicMs)) {
+      this.#reportedMs = reportedMs;
       this.#receivedAtMs = monotonicMs;
     }
   }

@@ -146,9 +146,9 @@ interface Answer<Response> {
 export function toCommandError(error: ServiceError): CommandError {
   const failure = connectionFailureOf(error.details);
   const reason = failure ?? reasonOf(error);
-  const told = reason === "" ? status[error.code] : `${status[error.code]} ${reason}`;
+  const label = reason === "" ? status[error.code] : `${status[error.code]} ${reason}`;
   const why = failure === undefined ? inOneLine(error.details) : CONNECTION_FAILURES[failure];
-  return new CommandError(exitCodeOf(error.code), `${told}: ${why}`);
+  return new CommandError(exitCodeOf(error.code), `${label}: ${why}`);
 }
 
 function inOneLine(details: string): string {

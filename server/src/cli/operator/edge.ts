@@ -60,8 +60,8 @@ async function run(
     dangerousPlaintext,
     log,
   }).catch((error: unknown) => {
-    const isTold = error instanceof ConfigurationFileError || error instanceof ListenError;
-    throw isTold ? new CommandError(EXIT.usage, error.message) : error;
+    const isUsageError = error instanceof ConfigurationFileError || error instanceof ListenError;
+    throw isUsageError ? new CommandError(EXIT.usage, error.message) : error;
   });
   if (check) {
     await edge.close();

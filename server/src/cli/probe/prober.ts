@@ -59,7 +59,7 @@ class Prober {
   readonly #options: ProberOptions;
   readonly #issuer: Issuer;
   readonly #instances: readonly InstanceProcess[];
-  readonly #told = new GrantedBound();
+  readonly #granted = new GrantedBound();
   #boundMs: number | undefined;
 
   constructor(options: ProberOptions) {
@@ -102,11 +102,12 @@ class Prober {
 
   /** Learns the bound from those who were told, and returns for how long to look. */
   #learnBound(held: readonly (Held | Unknown)[]): number {
-    const toldMs = Math.max(0, ...held.map((one) => ("why" in one ? 0 : one.boundMs)));
-    if (toldMs > 0) {
-      this.#boundMs = this.#options.maxStalenessMs ?? this.#told.record(toldMs, machineNowMs());
+    const grantedMs = Math.max(0, ...held.map((one) => ("why" in one ? 0 : one.boundMs)));
+    if (grantedMs > 0) {
+      this.#boundMs =
+        this.#options.maxStalenessMs ?? this.#granted.record(grantedMs, machineNowMs());
     }
-    return BOUNDS_LOOKED_AT * Math.max(toldMs, this.#boundMs ?? 0);
+    return BOUNDS_LOOKED_AT * Math.max(grantedMs, this.#boundMs ?? 0);
   }
 }
 

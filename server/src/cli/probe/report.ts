@@ -33,12 +33,12 @@ export function describeRound({ result, boundMs, instances }: Round, at: Date): 
   const reasons = new Set(
     instances.flatMap((one) => ("why" in one ? [`${one.why}, at ${one.target}`] : [])),
   );
-  const said = [
+  const details = [
     ...(slowest === undefined ? [] : [describeSlowest(slowest)]),
     ...(boundMs === undefined ? [] : [`bound ${boundMs} ms`]),
     ...reasons,
   ];
-  return [row, `${row.at}  ${WORDS[result].padEnd(11)}  ${said.join("; ")}`];
+  return [row, `${row.at}  ${WORDS[result].padEnd(11)}  ${details.join("; ")}`];
 }
 
 function describeSlowest({

@@ -91,9 +91,9 @@ export async function listAuditEvents(
   let lookedAt = 0;
   for (;;) {
     const [next, ...others] = readings.toSorted(leastReadFirst);
-    const told = listed.filter((one) => next === undefined || isAbove(one, next.end));
-    if (next === undefined || told.length > pageSize || lookedAt + look > SCAN_MAX) {
-      return toPage(told.sort(newestFirst), pageSize, next?.end);
+    const ready = listed.filter((one) => next === undefined || isAbove(one, next.end));
+    if (next === undefined || ready.length > pageSize || lookedAt + look > SCAN_MAX) {
+      return toPage(ready.sort(newestFirst), pageSize, next?.end);
     }
     context.check();
     const { partition, stream, source, end = startOf(start, source) } = next;
@@ -138,13 +138,13 @@ function isAbove(listed: Cursor, end: Cursor | undefined): boolean {
 
 /** Makes a page of what can be told, newest first, down to `end`; undefined: down to the last entry. */
 function toPage(
-  told: readonly Listed[],
+  ready: readonly Listed[],
   pageSize: number,
   end: Cursor | undefined,
 ): ListAuditEventsResponse {
-  const cursor = told.length > pageSize ? told[pageSize - 1] : end;
+  const cursor = ready.length > pageSize ? ready[pageSize - 1] : end;
   return {
-    events: told.slice(0, pageSize).map(({ entry }) => toWireAuditEvent(entry)),
+    events: ready.slice(0, pageSize).map(({ entry }) => toWireAuditEvent(entry)),
     nextPageToken: cursor === undefined ? "" : formatPageToken(cursor),
   };
 }

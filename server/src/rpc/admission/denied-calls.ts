@@ -50,7 +50,7 @@ interface DeniedCallsEnvironment {
   readonly log: Log;
   readonly authentication: Pick<Authentication, "identify">;
   /** @default the room for calls that are refused here */
-  readonly room?: Capacity;
+  readonly capacity?: Capacity;
 }
 
 /**
@@ -103,8 +103,8 @@ export class DeniedCalls {
     { reason, code }: Refusal,
   ): void {
     const waitingOf = this.#waitingOf.get(origin.caller) ?? 0;
-    const { room = CALLS } = this.#environment;
-    if (this.#waiting.length >= room.all || waitingOf >= room.ofCaller) {
+    const { capacity = CALLS } = this.#environment;
+    if (this.#waiting.length >= capacity.all || waitingOf >= capacity.ofCaller) {
       this.#dropped += 1;
       return;
     }

@@ -68,7 +68,7 @@ export class CallTracer {
     const path = call.getPath();
     // Every SDK sends one a second, for no request: they would crowd out all others.
     if (path === RevocationServiceService.syncRevocations.path) return undefined;
-    if (!this.#hasRoom()) return undefined;
+    if (!this.#hasCapacity()) return undefined;
     const { tracer } = this.#options;
     const method = path.slice(1);
     const span = tracer.startSpan(method, { kind: SpanKind.SERVER }, parentOf(call.metadata));
@@ -89,7 +89,7 @@ export class CallTracer {
     span.end(call.cancelled ? GrpcCode.CANCELLED : (error?.code ?? GrpcCode.OK), error?.reason);
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs >= this.#secondEndsAtMs) {
       this.#secondEndsAtMs = nowMs + 1000;

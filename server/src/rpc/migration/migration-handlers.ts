@@ -21,8 +21,8 @@ export function createMigrationHandlers(
 ): Pick<SessionServiceServer, MigrationMethod> {
   const rules = timedRules(() => environment.clock.wallMs()).create;
   function failed(error: unknown): ImportResult {
-    const told = explain(error, SessionServiceService.importSessions.path, calls.log);
-    return ImportResult.create({ error: toRpcStatus(told) });
+    const rpcError = explain(error, SessionServiceService.importSessions.path, calls.log);
+    return ImportResult.create({ error: toRpcStatus(rpcError) });
   }
   return {
     importSessions: unary(calls, async (request, context) => {

@@ -177,14 +177,14 @@ export class Health {
 
   #logState({ trouble, troubledMs, isRepeat, changesUntold }: ReportedState): void {
     const { log, readyWithinMs } = this.#environment;
-    const untold = changesUntold === 0 ? {} : { changesUntold };
+    const unlogged = changesUntold === 0 ? {} : { changesUntold };
     const forMs = Math.round(troubledMs);
     if (trouble === undefined) {
-      log.info({ afterMs: forMs, ...untold }, "ready: health says SERVING");
+      log.info({ afterMs: forMs, ...unlogged }, "ready: health says SERVING");
       return;
     }
     log.warn(
-      { partitions: this.#latePartitions, forMs, ...untold },
+      { partitions: this.#latePartitions, forMs, ...unlogged },
       `${isRepeat ? "still not" : "not"} ready, health says NOT_SERVING: ` +
         `partitions were not served within ${readyWithinMs} ms`,
     );

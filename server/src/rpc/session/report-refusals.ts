@@ -26,7 +26,11 @@ export function reportRefusals(
   for (const count of counts) enforceRules(COUNT_RULES, count);
   let refusals = omitted;
   if (omitted > 0) {
-    environment.onReported(origin, { tenantId, sessionId: "" }, told(omitted, "more in a cache"));
+    environment.onReported(
+      origin,
+      { tenantId, sessionId: "" },
+      describeCount(omitted, "more in a cache"),
+    );
   }
   for (const item of items) {
     refusals += item.count;
@@ -42,9 +46,9 @@ export function reportRefusals(
 
 function reasonOf({ count, bindingFields }: ReportRefusalsRequest_Item): string {
   const fields = bindingFields.length === 0 ? "" : `: ${bindingFields.join(", ")}`;
-  return told(count, `in a cache${fields}`);
+  return describeCount(count, `in a cache${fields}`);
 }
 
-function told(count: number, where: string): string {
+function describeCount(count: number, where: string): string {
   return `BINDING_MISMATCH ${count} × ${where}`;
 }

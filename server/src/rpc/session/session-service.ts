@@ -89,8 +89,8 @@ export function createSessionService(
         callerKey,
         origin,
         explain: (error) => explain(error, batchPath, calls.log),
-        onRefused: (item, told) => {
-          calls.denied.noteItem(origin, item, told);
+        onRefused: (item, rpcError) => {
+          calls.denied.noteItem(origin, item, rpcError);
         },
       }),
     ),

@@ -15,7 +15,7 @@ import { type MemoryPartition, whose } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
 import { findRecoverable, handOver, inherit } from "./partition/recovery.js";
 import { settleSessions } from "./settle-sessions.js";
-import { clearAway, surveyOldest } from "./survey.js";
+import { removeDead, surveyOldest } from "./survey.js";
 
 /** The steps of one creation that settle what a cutoff ended. The rest is the sweeper's. */
 const SETTLING_STEPS_MAX = 4;
@@ -105,7 +105,7 @@ function makeRoom(creation: Creation): Step {
   const device = deviceLimitOf(creation);
   const survey = surveyOldest(creation, { max, device });
   if (!survey.hasRoom && survey.dead.length > STEP_MAX) {
-    clearAway(partition, survey);
+    removeDead(partition, survey);
     return { kind: "more", evicted: 0, progress };
   }
   const decision = applyBothLimits(survey, { subject: limit, device });
@@ -121,7 +121,7 @@ function makeRoom(creation: Creation): Step {
   if (!survey.isWhole) {
     const surplus = findSurplus(survey.live, limit);
     evict(creation, surplus);
-    clearAway(partition, survey);
+    removeDead(partition, survey);
     return goOn(creation, surplus, progress.all);
   }
   // A limit of the device that is new, or was lowered, may meet more than a step may end.
@@ -150,7 +150,7 @@ function makeRoom(creation: Creation): Step {
   }
   evict(creation, decision.evict);
   const record = add(creation);
-  clearAway(partition, survey);
+  removeDead(partition, survey);
   if (creation.recovered !== undefined) {
     handOver(partition, creation.recovered, record);
   }

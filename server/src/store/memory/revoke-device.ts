@@ -58,10 +58,10 @@ export function revokeDevice(
     looked += 1;
   }
   const finished = looked === found.length;
-  const isTold = finished && !(revokedCount === 0 && command.ifAny === true);
-  if (isTold) revision = appendChangedSubject(partition, command, nowMs);
+  const notifiesCaches = finished && !(revokedCount === 0 && command.ifAny === true);
+  if (notifiesCaches) revision = appendChangedSubject(partition, command, nowMs);
   const progress = { ...from, after, revision, revokedCount };
-  if (isTold || !finished) {
+  if (notifiesCaches || !finished) {
     partition.requests.remember(command.request, { kind: "device", progress, finished }, nowMs);
   }
   return { kind: "progress", finished, progress, leaseMaxMs };

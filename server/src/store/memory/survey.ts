@@ -66,7 +66,7 @@ export function surveyOldest(
 }
 
 /** Clears away what does not live, so that no later creation meets it. */
-export function clearAway(partition: MemoryPartition, { dead }: Survey): void {
+export function removeDead(partition: MemoryPartition, { dead }: Survey): void {
   for (const until of ["gone", "recovered"] as const) {
     for (const each of dead.filter((one) => one.until === until).slice(0, STEP_MAX)) {
       if (until === "gone") {

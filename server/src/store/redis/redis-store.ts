@@ -220,10 +220,10 @@ class RedisStore implements Store {
   }
 
   condition(): StoreCondition {
-    const { lost, said } = this.#report.reassertion;
+    const { lost, replayed } = this.#report.reassertion;
     return {
       eventsLost: lost,
-      eventsReasserted: said,
+      eventsReasserted: replayed,
       ...this.#connections.condition(),
       unservedMs: this.#log.unservedMs(),
       unfitChecks: [...new Set(this.#preflight.failures.map(({ check }) => check))],
@@ -252,7 +252,7 @@ class RedisStore implements Store {
 
   async close(): Promise<void> {
     this.#closed = true;
-    for (const told of [this.#state, this.#rights, this.#preflight]) told.stop();
+    for (const reporter of [this.#state, this.#rights, this.#preflight]) reporter.stop();
     this.#reapTimer?.cancel();
     this.#sweeper.stop();
     await Promise.all([

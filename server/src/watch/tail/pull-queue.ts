@@ -10,7 +10,7 @@
  * 3. Pulls that only callers ask for start at least a spacing apart, so a thousand clients cost
  *    the store what one does. Whoever wants an update has its pull at once, and callers share it.
  * 4. After a pull that failed nobody has the next at once: a store that fails at once must not be
- *    asked at once. Callers wait for the spacing, news for the timer of the hub.
+ *    asked at once. Callers wait for the spacing, updates for the timer of the hub.
  * 5. A pull that was given up answers nobody, however late its answer comes.
  *
  * The queue is a value, and `nextQueue` a pure function to the next one. It holds no promise, no
@@ -51,7 +51,7 @@ type Pulling = Started & {
 /**
  * Everything that can happen to the queue.
  *
- * - `news`: somebody wants a pull that starts from now on.
+ * - `request`: the hub wants a pull that starts after this event.
  * - `call`: a caller wants the head. Its pull is `answeringPull`, asked before this happens.
  * - `spaced`: the timer of the spacing has run.
  * - `answered`: this pull was answered. `hasMore`: the log goes on after what it brought.
@@ -59,7 +59,7 @@ type Pulling = Started & {
  * - `stop`: the replica shuts down.
  */
 export type PullQueueEvent =
-  | { readonly kind: "news" }
+  | { readonly kind: "request" }
   | { readonly kind: "call" }
   | { readonly kind: "spaced" }
   | { readonly kind: "answered"; readonly pull: number; readonly hasMore: boolean }
@@ -96,7 +96,7 @@ export function nextQueue(queue: PullQueue, event: PullQueueEvent, timing: PullT
     return STOPPED;
   }
   switch (event.kind) {
-    case "news":
+    case "request":
       return queue.kind === "pulling"
         ? { ...queue, isUpdateWanted: true }
         : start(queue, queue.kind === "spacing", timing);

@@ -58,7 +58,7 @@ export class Puller {
 
   /** Asks for a pull that starts after this call. */
   request(): void {
-    this.#move({ kind: "news" });
+    this.#move({ kind: "request" });
   }
 
   /** Returns the head of the log, read by a pull that starts after this call. Rejects when it fails. */
@@ -123,15 +123,15 @@ export class Puller {
     if (pull !== pullUnderWay(this.#queue)) {
       return;
     }
-    let news: PullUpdate;
+    let update: PullUpdate;
     try {
-      news = this.#environment.ingest(result);
+      update = this.#environment.ingest(result);
     } catch (error) {
       this.#onFailure(pull, error);
       return;
     }
-    this.#takeWaiter(pull)?.resolve(news.head);
-    this.#move({ kind: "answered", pull, hasMore: news.hasMore });
+    this.#takeWaiter(pull)?.resolve(update.head);
+    this.#move({ kind: "answered", pull, hasMore: update.hasMore });
   }
 
   #onFailure(pull: number, error: unknown): void {

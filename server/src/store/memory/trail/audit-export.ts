@@ -10,7 +10,7 @@ export class AuditExport {
   /** The place up to which all was written out; undefined: nobody has ever asked. */
   #exported: number | undefined;
   #missed = 0;
-  #told = 0;
+  #acknowledged = 0;
   #claim = { exporter: "", untilMs: 0 };
 
   /** The entries that went before they were written out. */
@@ -31,12 +31,12 @@ export class AuditExport {
   ): ExportBatch | undefined {
     const place = written?.place === undefined ? 0 : encodeOffset(written.place);
     this.#exported = Math.max(this.#exported ?? 0, place);
-    this.#told = Math.max(this.#told, written?.missed ?? 0);
+    this.#acknowledged = Math.max(this.#acknowledged, written?.missed ?? 0);
     if (this.#claim.exporter !== exporter && nowMs < this.#claim.untilMs) {
       return undefined;
     }
     const entries = read(this.#exported);
-    const missed = this.#missed - this.#told;
+    const missed = this.#missed - this.#acknowledged;
     const isNothing = entries.length === 0 && missed === 0;
     this.#claim = { exporter, untilMs: isNothing ? 0 : nowMs + claimMs };
     return isNothing

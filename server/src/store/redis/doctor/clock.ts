@@ -7,10 +7,10 @@ const CLOCK_OFFSET_REFUSE_MS = 3_600_000;
 
 /** Judges the distance between the node's clock and this machine's. */
 export function judgeClock({ offsetMs }: NodeState): Finding {
-  const told = `${Math.round(offsetMs)} ms from this machine's`;
+  const detail = `${Math.round(offsetMs)} ms from this machine's`;
   const distance = Math.abs(offsetMs);
   if (distance > CLOCK_OFFSET_REFUSE_MS) {
-    return refuse("clock", told);
+    return refuse("clock", detail);
   }
-  return distance > CLOCK_OFFSET_WARN_MS ? warn("clock", told) : ok("clock", told);
+  return distance > CLOCK_OFFSET_WARN_MS ? warn("clock", detail) : ok("clock", detail);
 }

@@ -30,8 +30,8 @@ export function judgeMemory({ info }: NodeState): Finding {
     return warn("maxmemory", "no limit: the system ends Redis where memory does");
   }
   const used = Number(info.get("used_memory") ?? 0) / bytes;
-  const told = `${Math.round(used * 100)} % of ${Math.round(bytes / 1_048_576)} MiB used`;
-  return used > 0.85 ? warn("maxmemory", told) : ok("maxmemory", told);
+  const detail = `${Math.round(used * 100)} % of ${Math.round(bytes / 1_048_576)} MiB used`;
+  return used > 0.85 ? warn("maxmemory", detail) : ok("maxmemory", detail);
 }
 
 /** Judges the packing of session records. */

@@ -17,12 +17,12 @@ export function judgeReplicas({ info, config }: NodeState): Finding {
   }
   const least = readDemand(config)?.replicas ?? 0;
   const needed = replicasNeeded(replicas, info.get("cluster_enabled") === "1");
-  const told = `${replicas}, at least ${least} to write`;
-  if (least >= needed) return ok("replicas", told);
+  const detail = `${replicas}, at least ${least} to write`;
+  if (least >= needed) return ok("replicas", detail);
   return warn(
     "replicas",
     least === 0
       ? `${replicas} without min-replicas-to-write: a failover can lose revocations`
-      : `${told}: a primary that was replaced may keep as many; min-replicas-to-write should be ${needed}`,
+      : `${detail}: a primary that was replaced may keep as many; min-replicas-to-write should be ${needed}`,
   );
 }

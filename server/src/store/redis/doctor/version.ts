@@ -18,18 +18,18 @@ export function judgeVersion({ info }: Pick<NodeState, "info">): Finding {
   const name = isValkey ? "valkey" : "redis";
   const version = info.get(`${name}_version`) ?? "0";
   const [major = 0, minor = 0, patch = 0] = version.split(".").map(Number);
-  const told = `${name} ${version}`;
+  const detail = `${name} ${version}`;
   if (major < 7) {
-    return refuse("version", `${told}: scripts with flags need 7.0`);
+    return refuse("version", `${detail}: scripts with flags need 7.0`);
   }
   const floor = PATCH_FLOORS[`${name} ${major}.${minor}`];
   if (major === 7 && minor === 0) {
-    return warn("version", `${told}: no more fixes but those that a distribution brings`);
+    return warn("version", `${detail}: no more fixes but those that a distribution brings`);
   }
   return floor !== undefined && patch < floor
     ? refuse(
         "version",
-        `${told}: known holes in the script engine, fixed in ${major}.${minor}.${floor}`,
+        `${detail}: known holes in the script engine, fixed in ${major}.${minor}.${floor}`,
       )
-    : ok("version", told);
+    : ok("version", detail);
 }

@@ -30,24 +30,24 @@ export async function reassertEvents(link: Link, partition: number): Promise<Rea
   const events = knowledge.events.latestFirst(partition);
   const moved: RememberedEvent[] = [];
   let lost = 0;
-  let said = 0;
+  let replayed = 0;
   for (let first = 0; first < events.length;) {
     const end = endOfGeneration(events, first);
     const part = events.slice(first, Math.min(first + STEP, end));
     const result = await reassertSome(link, partition, part);
     moved.push(...part.slice(0, result.searched));
     lost += result.lost;
-    said += result.said;
+    replayed += result.replayed;
     first = result.searched < part.length ? end : first + part.length;
   }
   const { generation, sequence } = knowledge.history(partition);
   // The other connection has found a later history, which may lack what was said here.
-  if (generation !== opened) return { lost: 0, said };
+  if (generation !== opened) return { lost: 0, replayed };
   const place = { partition, generation, sequence };
   // Both connections may find the same loss, and it counts once.
   const isCounted = knowledge.events.isHeldBy(place);
   knowledge.events.hold(place, moved, strays);
-  return { lost: isCounted ? 0 : lost, said };
+  return { lost: isCounted ? 0 : lost, replayed };
 }
 
 /** Finds the first event of another generation than that of the one at a position. */
@@ -80,7 +80,7 @@ async function reassertSome(
       ],
     }),
   );
-  return { searched: reply.number(1), lost: reply.number(2), said: reply.number(3) };
+  return { searched: reply.number(1), lost: reply.number(2), replayed: reply.number(3) };
 }
 
 /**

@@ -17,7 +17,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
 /** The number of events that a history had lost, and of those that had to be replayed. */
 export interface Reassertion {
   readonly lost: number;
-  readonly said: number;
+  readonly replayed: number;
 }
 
 /** Tells the log what became of the history of the partitions: one line for all that found the same. */
@@ -27,7 +27,7 @@ export class HistoryReport {
   readonly #alarm: Alarm;
   readonly #partitions = new Map<string, Set<number>>();
   /** The sum since the start, and the part of it that the log was told. */
-  #total: Reassertion = { lost: 0, said: 0 };
+  #total: Reassertion = { lost: 0, replayed: 0 };
   #logged: Reassertion = this.#total;
 
   constructor(clock: Clock, log: Log) {
@@ -46,9 +46,9 @@ export class HistoryReport {
   }
 
   /** Notes that a history was made whole. */
-  noteReassertion({ lost, said }: Reassertion): void {
-    if (lost + said === 0) return;
-    this.#total = { lost: this.#total.lost + lost, said: this.#total.said + said };
+  noteReassertion({ lost, replayed }: Reassertion): void {
+    if (lost + replayed === 0) return;
+    this.#total = { lost: this.#total.lost + lost, replayed: this.#total.replayed + replayed };
     this.#alarm.set(this.#clock.monotonicMs() + GATHERING_MS);
   }
 
@@ -66,9 +66,12 @@ export class HistoryReport {
     this.#partitions.clear();
     const lost = this.#total.lost - this.#logged.lost;
     if (lost > 0) {
-      const said = this.#total.said - this.#logged.said;
+      const replayed = this.#total.replayed - this.#logged.replayed;
       this.#logged = this.#total;
-      this.#log.warn({ lost, said }, "Redis had lost the latest revocations: they were said again");
+      this.#log.warn(
+        { lost, said: replayed },
+        "Redis had lost the latest revocations: they were said again",
+      );
     }
   }
 }

@@ -199,15 +199,15 @@ export class ConnectionState {
 }
 
 function logState(log: Log, { trouble, troubledMs, isRepeat, changesUntold }: ReportedState): void {
-  const untold = changesUntold === 0 ? {} : { changesUntold };
+  const unlogged = changesUntold === 0 ? {} : { changesUntold };
   const forMs = Math.round(troubledMs);
   if (trouble === undefined) {
-    log.info({ afterMs: forMs, ...untold }, "Redis serves every partition");
+    log.info({ afterMs: forMs, ...unlogged }, "Redis serves every partition");
     return;
   }
   const meaning = trouble.split(", ").map(meaningOf).join("; ");
   log.warn(
-    { reason: trouble, forMs, ...untold },
+    { reason: trouble, forMs, ...unlogged },
     `Redis ${isRepeat ? "still does not serve" : "does not serve"} as it should: ${meaning}`,
   );
 }

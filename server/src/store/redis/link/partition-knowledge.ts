@@ -144,8 +144,8 @@ export class PartitionKnowledge {
   /** Tells the time of the partition that is least far on; this machine's before any was told. */
   now(): number {
     const monotonicMs = this.#clock.monotonicMs();
-    const told = this.#known.map(({ floor }) => floor.at(monotonicMs)).filter(Number.isFinite);
-    return told.length === 0 ? this.#clock.wallMs() : Math.min(...told);
+    const floors = this.#known.map(({ floor }) => floor.at(monotonicMs)).filter(Number.isFinite);
+    return floors.length === 0 ? this.#clock.wallMs() : Math.min(...floors);
   }
 
   /**

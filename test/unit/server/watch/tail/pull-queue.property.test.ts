@@ -12,7 +12,7 @@ import { describe, expect, it } from "vitest";
 const SPACING_MS = 20;
 
 type Command =
-  | { readonly kind: "news" }
+  | { readonly kind: "request" }
   | { readonly kind: "call" }
   | { readonly kind: "pass"; readonly ms: number }
   | { readonly kind: "timer-early" }
@@ -24,7 +24,7 @@ type Command =
 const which = fc.nat({ max: 3 });
 const commands = fc.array(
   fc.oneof(
-    { weight: 2, arbitrary: fc.constant<Command>({ kind: "news" }) },
+    { weight: 2, arbitrary: fc.constant<Command>({ kind: "request" }) },
     { weight: 6, arbitrary: fc.constant<Command>({ kind: "call" }) },
     {
       weight: 4,
@@ -66,14 +66,14 @@ class PullPlay {
   readonly #givenUp = new Set<number>();
   #started = 0;
   #isUnderWay = false;
-  #isNewsWanted = false;
+  #isUpdateWanted = false;
   #lastCalledAtMs = -Infinity;
 
   run(command: Command): void {
     switch (command.kind) {
-      case "news":
-        this.#isNewsWanted = true;
-        this.#move({ kind: "news" });
+      case "request":
+        this.#isUpdateWanted = true;
+        this.#move({ kind: "request" });
         return;
       case "call":
         this.#call();
@@ -115,7 +115,7 @@ class PullPlay {
       if (pull !== undefined) this.#answer(pull, false);
     }
     expect(this.queue.kind).toBe("idle");
-    expect(this.#isNewsWanted, "news was asked for and no pull started").toBe(false);
+    expect(this.#isUpdateWanted, "an update was requested and no pull started").toBe(false);
   }
 
   #call(): void {
@@ -139,7 +139,7 @@ class PullPlay {
     expect(counts, "only the answer of the pull under way counts").toBe(this.#counts(pull));
     if (counts) {
       this.#end(pull, "answered");
-      this.#isNewsWanted ||= hasMore;
+      this.#isUpdateWanted ||= hasMore;
     }
     this.#moveUnless(!counts, { kind: "answered", pull, hasMore });
   }
@@ -148,7 +148,7 @@ class PullPlay {
     const counts = pullUnderWay(this.queue) === pull;
     if (counts) {
       this.#end(pull, "failed");
-      this.#isNewsWanted = false;
+      this.#isUpdateWanted = false;
     }
     this.#moveUnless(!counts, { kind: "failed", pull });
   }
@@ -185,14 +185,14 @@ class PullPlay {
     expect(this.#isUnderWay, "two pulls under way").toBe(false);
     expect(pull).toBe(this.#started + 1);
     const isCalled = this.callers.some((caller) => caller.pull === pull);
-    expect(isCalled || this.#isNewsWanted, "a pull that nobody asked for").toBe(true);
-    if (!this.#isNewsWanted) {
+    expect(isCalled || this.#isUpdateWanted, "a pull that nobody asked for").toBe(true);
+    if (!this.#isUpdateWanted) {
       expect(this.#nowMs - this.#lastCalledAtMs, "spacing").toBeGreaterThanOrEqual(SPACING_MS);
     }
     if (isCalled) this.#lastCalledAtMs = this.#nowMs;
     this.#started = pull;
     this.#isUnderWay = true;
-    this.#isNewsWanted = false;
+    this.#isUpdateWanted = false;
     this.#unanswered.push(pull);
   }
 }
@@ -237,7 +237,7 @@ describe("the queue of pulls", () => {
   });
 
   it("takes a pull for silent from the given time on", () => {
-    const queue = nextQueue(NO_PULLS, { kind: "news" }, { nowMs: 100, spacingMs: SPACING_MS });
+    const queue = nextQueue(NO_PULLS, { kind: "request" }, { nowMs: 100, spacingMs: SPACING_MS });
 
     expect(isSilent(queue, 50, 149)).toBe(false);
     expect(isSilent(queue, 50, 150)).toBe(true);

@@ -22,6 +22,18 @@ describe("what an operator is told of the log's history", () => {
     ]);
   });
 
+  it("counts lost and replayed events under the keys that log queries use", () => {
+    const clock = new ManualClock();
+    const log = new CollectedLog();
+    const report = new HistoryReport(clock, log);
+
+    report.noteReassertion({ lost: 2, replayed: 1 });
+    report.noteReassertion({ lost: 3, replayed: 2 });
+    clock.advance(1_000);
+
+    expect(log.entries.map(({ fields }) => fields)).toEqual([{ lost: 5, said: 3 }]);
+  });
+
   it("is nothing where a log goes on, or begins", () => {
     const clock = new ManualClock();
     const log = new CollectedLog();

@@ -1,4 +1,5 @@
-// Redis only: the line of calls and the line of revocations, and what each owes the other.
+// Redis only: a store has one connection for calls and one for revocations. These tests stall or
+// break one of them and check the other.
 
 import { createAuthority } from "#server/authority/create-authority.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
@@ -13,7 +14,7 @@ import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harn
 import { type RedisServer, startRedisServer, untilFollowing } from "../../fixtures/redis-server.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
 import { PARTITION, World } from "../contract/world.js";
-import { LineProxy } from "../support/line-proxy.js";
+import { ConnectionProxy } from "../support/connection-proxy.js";
 
 /** The time that a call waits in tests that wait for its end: long for a busy machine. */
 const WAIT_MS = 1_000;
@@ -33,7 +34,7 @@ async function startServer(): Promise<RedisServer> {
 }
 
 interface Started {
-  readonly proxy: LineProxy;
+  readonly proxy: ConnectionProxy;
   readonly harness: RedisHarness;
   readonly world: World;
 }
@@ -43,7 +44,7 @@ async function start(
   server?: RedisServer,
 ): Promise<Started> {
   server ??= await startServer();
-  const proxy = await LineProxy.start(server.port);
+  const proxy = await ConnectionProxy.start(server.port);
   cleanups.push(async () => {
     await proxy.close();
   });
@@ -82,7 +83,7 @@ async function failureOf(call: Promise<unknown>): Promise<unknown> {
   );
 }
 
-describe("a line of calls that is stalled", () => {
+describe("a stalled connection for calls", () => {
   it("holds up no revocation and no pull, S-39", async () => {
     const { proxy, harness, world } = await start();
     const session = await world.create();
@@ -154,7 +155,7 @@ describe("a line of calls that is stalled", () => {
 
   it("makes a replica not ready, and Syncs go on", async () => {
     const server = await startServer();
-    const proxy = await LineProxy.start(server.port);
+    const proxy = await ConnectionProxy.start(server.port);
     const authority = await createAuthority({
       createStore: (options) =>
         createRedisStore({ ...options, dangerousRedis: true, url: proxy.url }),
@@ -181,8 +182,8 @@ describe("a line of calls that is stalled", () => {
 
 describe("a partition", () => {
   it.each(["calls", "revocations"] as const)(
-    "is closed on both lines when that of %s breaks, and pulls open it on both",
-    async (line) => {
+    "is closed on both connections when that of %s breaks, and pulls open it on both",
+    async (connection) => {
       const { proxy, harness } = await start();
       await readAll(harness);
       function open(): number {
@@ -190,7 +191,7 @@ describe("a partition", () => {
       }
       await eventually(() => open() === PARTITION_COUNT);
 
-      proxy.reset(line);
+      proxy.reset(connection);
       await eventually(() => open() === 0);
       await eventually(async () => {
         await readAll(harness);
@@ -199,7 +200,7 @@ describe("a partition", () => {
     },
   );
 
-  it("is opened by no pull during which it was closed on the other line", async () => {
+  it("is opened by no pull during which it was closed on the other connection", async () => {
     const scripts: string[] = [];
     const { proxy, harness, world } = await start({ meter: (name) => scripts.push(name) });
     const session = await world.create();
@@ -219,7 +220,7 @@ describe("a partition", () => {
     proxy.release("revocations");
 
     expect((await revoking).kind).toBe("revoked");
-    // One pull during which it was closed, another one after that, and one of the line of calls
+    // One pull during which it was closed, another one after that, and one on the calls connection
     // where that was back in time.
     expect(scripts.length).toBeGreaterThan(2);
     expect(scripts.at(-1)).toBe("revoke_session");
@@ -243,7 +244,7 @@ describe("a partition", () => {
     proxy.targetPort = primary.port;
     const asked = await failureOf(world.validate(session));
     await world.head();
-    // However often the one line is refused, the other has to open nothing again.
+    // However often one connection is refused, the other does not have to reopen anything.
     const direct = new Redis(successor.url);
     await direct.config("RESETSTAT");
     await failureOf(world.validate(session));
@@ -257,7 +258,7 @@ describe("a partition", () => {
     expect((await world.head()).sequence).toBe(2);
   });
 
-  it("is served again once the line that stayed at a replaced primary was dialled anew", async () => {
+  it("is served again once the connection that stayed at a replaced primary was dialled anew", async () => {
     const [primary, successor] = [await startServer(), await startServer()];
     const admin = new Redis(successor.url);
     await admin.replicaof("127.0.0.1", primary.port);
@@ -279,12 +280,12 @@ describe("a partition", () => {
     });
   });
 
-  it("loses no revocation that follows the break of the other line", async () => {
+  it("loses no revocation that follows the break of the other connection", async () => {
     const [primary, successor] = [await startServer(), await startServer()];
     const admin = new Redis(successor.url);
     await admin.replicaof("127.0.0.1", primary.port);
     await untilFollowing(admin);
-    // On a busy machine the line of calls needs longer than revocations wait by default.
+    // On a busy machine the calls connection needs longer than revocations wait by default.
     const { proxy, harness, world } = await start({ callsFirstMs: 30_000 }, primary);
     const session = await world.create();
     expect(await world.outcome(session)).toBe("valid");

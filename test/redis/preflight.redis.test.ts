@@ -15,8 +15,8 @@ import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.
 import { CollectedLog } from "../support/collected-log.js";
 import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.js";
 
-const FIT = { appendonly: "yes", maxmemory: "64mb" };
-const UNFIT = { "maxmemory-policy": "allkeys-lru", appendonly: "no", save: "" };
+const SAFE = { appendonly: "yes", maxmemory: "64mb" };
+const UNSAFE = { "maxmemory-policy": "allkeys-lru", appendonly: "no", save: "" };
 const PATIENCE = { timeoutMs: 20_000, intervalMs: 50 };
 /** Before the look that comes every minute. */
 const SOON_MS = 50_000;
@@ -26,7 +26,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-async function startServer(config: Readonly<Record<string, string>> = FIT): Promise<RedisServer> {
+async function startServer(config: Readonly<Record<string, string>> = SAFE): Promise<RedisServer> {
   const server = await startRedisServer({ config });
   cleanups.push(async () => {
     await server.stop();
@@ -82,7 +82,7 @@ describe("an authority's process on an unfit Redis", () => {
   }
 
   it("ends with exit code 4 and the doctor's sentences, T-22", async () => {
-    const child = startAuthority(await startServer(UNFIT));
+    const child = startAuthority(await startServer(UNSAFE));
 
     expect(await child.exited).toEqual({ code: 4, signal: null });
     expect(child.stdout).toBe("");
@@ -97,7 +97,7 @@ describe("an authority's process on an unfit Redis", () => {
   });
 
   it("starts where the setting says so, and its log warns", async () => {
-    const child = startAuthority(await startServer(UNFIT), { COATCHECK_DANGEROUS_REDIS: "1" });
+    const child = startAuthority(await startServer(UNSAFE), { COATCHECK_DANGEROUS_REDIS: "1" });
 
     await child.waitForLine(/listens on/);
     await child.kill("SIGTERM");
@@ -111,7 +111,7 @@ describe("a store's look at its Redis", () => {
     ["eviction-policy", { "maxmemory-policy": "volatile-lru" }],
     ["persistence", { appendonly: "no", save: "" }],
   ])("refuses %s and names nothing else, S-36, S-37", async (check, config) => {
-    const server = await startServer({ ...FIT, ...config });
+    const server = await startServer({ ...SAFE, ...config });
 
     const refusal = storeOf(server.url).store.start();
 
@@ -138,7 +138,7 @@ describe("a store's look at its Redis", () => {
 
   it("lets a replica pass, which answers nothing and may be a primary soon", async () => {
     const primary = await startServer();
-    const server = await startServer({ ...FIT, replicaof: `127.0.0.1 ${primary.port}` });
+    const server = await startServer({ ...SAFE, replicaof: `127.0.0.1 ${primary.port}` });
     const { store } = storeOf(server.url);
 
     await store.start();
@@ -159,7 +159,7 @@ describe("a store's look at its Redis", () => {
   });
 
   it("still refuses what INFO tells where settings cannot be checked", async () => {
-    const server = await startServer({ ...FIT, "maxmemory-policy": "allkeys-lru" });
+    const server = await startServer({ ...SAFE, "maxmemory-policy": "allkeys-lru" });
     await adminOf(server).call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-config");
 
     const refusal = storeOf(`redis://rt:p@127.0.0.1:${server.port}`).store.start();
@@ -196,7 +196,7 @@ describe("a store's look at its Redis", () => {
   });
 
   it("comes late where Redis was away at the start, and ends nothing", async () => {
-    const server = await startServer(UNFIT);
+    const server = await startServer(UNSAFE);
     await server.kill();
     const { store, log } = storeOf(server.url);
 
@@ -250,7 +250,7 @@ describe("a running store", () => {
     let cluster: RedisCluster;
 
     beforeAll(async () => {
-      cluster = await startRedisCluster({ ...FIT });
+      cluster = await startRedisCluster({ ...SAFE });
     });
 
     afterAll(async () => {
@@ -300,7 +300,7 @@ describe("a running store", () => {
     });
 
     it("looks at a replica that becomes a primary", async () => {
-      const replica = await cluster.addReplica({ ...FIT, "maxmemory-policy": "allkeys-lru" });
+      const replica = await cluster.addReplica({ ...SAFE, "maxmemory-policy": "allkeys-lru" });
       const watched = storeOf(cluster.url, { reapIntervalMs: 1_000 });
       await watched.store.start();
       await readAll(watched.store);
