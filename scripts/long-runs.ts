@@ -1,5 +1,5 @@
 // `npm run test:long [-- <part>…]`: the tests that are too long for CI, or whose result can change
-// without a commit. All parts use one fresh seed, unless COATCHECK_TEST_SEED is set.
+// without a commit. All parts but the mutants use one fresh seed, unless COATCHECK_TEST_SEED is set.
 
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";

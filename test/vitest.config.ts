@@ -107,6 +107,7 @@ export default defineConfig(({ mode }) => ({
     coverage: {
       include: ["{client,server}/src/**/*.ts"],
       reporter: ["text-summary", "html", "lcovonly"],
+      reportOnFailure: true,
     },
   },
 }));

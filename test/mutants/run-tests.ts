@@ -100,6 +100,8 @@ async function runVitest(
       cwd: tree,
       env: {
         ...process.env,
+        // The default seed: a mutant that only generated input kills must not survive by chance.
+        COATCHECK_TEST_SEED: undefined,
         COATCHECK_TEST_REDIS_URL: redisUrl,
         COATCHECK_TEST_SCHEDULES: SCHEDULES,
       },

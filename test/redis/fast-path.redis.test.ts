@@ -153,7 +153,6 @@ async function run(
 describe("the fast path of a validation", () => {
   it("answers and writes what the other path does, on random records", async () => {
     let taken = 0;
-    // A fixed seed: each mutant of the fast path has to meet its case in every run.
     for (const drawn of fc.sample(cases, { numRuns: 3_000, unbiased: true })) {
       const [fast, slow, { reply }] = await Promise.all([
         run(whole, drawn),

@@ -1,5 +1,5 @@
-// `npm run test:servers`: the tests of `contract` and `redis` on each server that can be had, one
-// after the other, and a table of them.
+// `npm run test:servers`: the tests of `contract` and `redis` on each server in binaries.ts, one
+// after the other, and a table of the results.
 //
 //   npm run test:servers -- valkey-9                         on one of them
 //   npm run test:servers -- valkey-9 redis/sentinel          only the files with that in their path
@@ -47,12 +47,12 @@ function testAll(words: readonly string[]): number {
   return rows.every(({ isGreen }) => isGreen) ? 0 : 1;
 }
 
-/** Runs the tests on one server. One that cannot be had is a row that says so, and no failure. */
+/** Runs the tests on one server. A server that cannot be installed fails the run. */
 function testOn(name: string, files: readonly string[]): { isGreen: boolean; cells: string[] } {
   const server = installed(name);
   const product = server === undefined ? undefined : productOf(server);
   if (server === undefined || product === undefined) {
-    return { isGreen: true, cells: [name, "cannot be had here"] };
+    return { isGreen: false, cells: [name, "could not be installed"] };
   }
   const { success, ...counts } = runTests(server, files);
   const cells = [counts.numPassedTests, counts.numFailedTests, counts.numPendingTests].map(String);
