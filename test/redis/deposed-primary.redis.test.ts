@@ -22,8 +22,8 @@ import {
 } from "../../fixtures/redis-server.js";
 import { World } from "../contract/world.js";
 import { WallClock } from "../harness/site/wall-clock.js";
-import { ExchangeProxy } from "../support/exchange-proxy.js";
 import { ConnectionProxy } from "../support/connection-proxy.js";
+import { ExchangeProxy } from "../support/exchange-proxy.js";
 import { SessionLoad } from "../support/session-load.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
