@@ -24,8 +24,13 @@ const LEFT_OUT: Readonly<Record<string, string>> = {
   "client-metrics.test.ts": "compares the SDK's metrics with its own documents",
 };
 
-/** One test takes the number of a stream of the audit trail for none, and today it is that of expiries. */
-const STILL_TRUE = "^(?!.*ListAuditEvents refuses a wrong page_token)";
+/** Titles of tests that depend on the previous server's internals. */
+const LEFT_OUT_TITLES = [
+  // Its invalid token names an audit stream that exists today.
+  "ListAuditEvents refuses a wrong page_token",
+  // It expects one store call per batch; today each item makes one.
+  "weighs a batch by its items",
+];
 
 for (const [workspace, title] of PAIRS) {
   const folder = unpack(PREVIOUS);
@@ -38,7 +43,7 @@ for (const [workspace, title] of PAIRS) {
     [
       ...["--conditions=@coatcheck/source", "node_modules/vitest/vitest.mjs", "run"],
       ...["--config=test/vitest.config.ts", "--project=rpc", "--reporter=dot"],
-      `--testNamePattern=${STILL_TRUE}`,
+      `--testNamePattern=^(?!.*(?:${LEFT_OUT_TITLES.join("|")}))`,
       ...Object.keys(LEFT_OUT).map((name) => `--exclude=rpc/${name}`),
       ...(given.length > 0 ? given : filesWithSdk(folder)),
     ],
