@@ -11,6 +11,7 @@ import { ROOT } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { ManualClock } from "../../fixtures/manual-clock.js";
 import { CollectedLog } from "../support/collected-log.js";
+import { ConnectionProxy } from "../support/connection-proxy.js";
 import { RIGHTS, type RestrictedRedis, startRestrictedRedis } from "../support/least-rights.js";
 import { startRedisCluster } from "../support/redis-cluster.js";
 
@@ -41,6 +42,13 @@ describe("a user in Redis", () => {
     });
   }
 
+  async function behindProxy(options: Partial<RedisStoreOptions>) {
+    const proxy = await ConnectionProxy.start(restricted.server.port);
+    const url = new URL(restricted.url);
+    url.port = new URL(proxy.url).port;
+    return { store: storeOf(url.href, options), proxy };
+  }
+
   /** Connects a store, and returns its log once `isThere` of it. */
   async function logUntil(
     isThere: (log: CollectedLog) => boolean | Promise<boolean>,
@@ -61,6 +69,14 @@ describe("a user in Redis", () => {
     return entries.flatMap(({ fields }) => ("denied" in fields ? [fields["denied"]] : []));
   }
 
+  /** Advances the clock enough for the reaper, and too little for the check of every minute. */
+  async function untilDenied(log: CollectedLog, clock: ManualClock): Promise<void> {
+    await eventually(() => {
+      clock.advance(2);
+      return deniedIn(log).length > 0;
+    });
+  }
+
   it.each(COMMANDS)("without %s is told so, by its name", async (command) => {
     await restricted.change(`-${command}`);
 
@@ -71,6 +87,49 @@ describe("a user in Redis", () => {
     expect(deniedIn(log)).toEqual([
       /SUBSCRIBE|PUBLISH/.test(name) ? `${name} trights:nudge` : name,
     ]);
+  });
+
+  it("gets one warning if SUBSCRIBE is denied before the main connection is ready", async () => {
+    await restricted.change("-subscribe");
+    const log = new CollectedLog();
+    const { store, proxy } = await behindProxy({ log });
+
+    proxy.hold("calls");
+    const started = store.start();
+    await eventually(async () => (await restricted.clients()).join().includes("cmd=subscribe"));
+    // A round trip on the revocation connection lets the denial reach the store.
+    await eventually(() => store.log.pull(0, undefined, 1));
+    proxy.release("calls");
+    await started;
+    await eventually(() => deniedIn(log).includes("SUBSCRIBE trights:nudge"));
+
+    await store.close();
+    await proxy.close();
+    await restricted.change("+subscribe");
+    expect(deniedIn(log)).toEqual(["SUBSCRIBE trights:nudge"]);
+  });
+
+  it("is checked again if a connection comes up during a check", async () => {
+    const clock = new ManualClock();
+    const log = new CollectedLog();
+    const { store, proxy } = await behindProxy({ clock, log, reapIntervalMs: 1 });
+    async function reconnect() {
+      proxy.reset("revocations");
+      await eventually(() => store.log.pull(0, undefined, 1));
+    }
+    await store.start();
+
+    proxy.hold("calls");
+    await reconnect();
+    await restricted.change("-zscan");
+    await reconnect();
+    proxy.release("calls");
+    await untilDenied(log, clock);
+
+    await store.close();
+    await proxy.close();
+    await restricted.change("+zscan");
+    expect(deniedIn(log)).toEqual(["ZSCAN"]);
   });
 
   it("without the channel is told so", async () => {
@@ -129,15 +188,16 @@ describe("a user in Redis", () => {
     }
     await cluster.admins[2]?.call("ACL", "SETUSER", "rt", "-zscan");
     const log = new CollectedLog();
-    // The reaper asks again where a node was not connected yet.
-    const store = storeOf(cluster.url.replace("//", "//rt:p@"), { log, reapIntervalMs: 50 });
+    const clock = new ManualClock();
+    // The reaper repeats the check if a node was not connected yet.
+    const store = storeOf(cluster.url.replace("//", "//rt:p@"), { clock, log, reapIntervalMs: 1 });
 
     await store.start();
-    const denied = await eventually(() => (deniedIn(log).length > 0 ? deniedIn(log) : undefined));
+    await untilDenied(log, clock);
 
     await store.close();
     await cluster.stop();
-    expect(denied).toEqual(["ZSCAN"]);
+    expect(deniedIn(log)).toEqual(["ZSCAN"]);
   });
 
   it("with all of them is told of nothing", async () => {

@@ -334,7 +334,8 @@ class RedisStore implements Store {
   }
 
   async #reapAll(): Promise<void> {
-    if (this.#connections.client.status === "ready" && this.#preflight.isDue) {
+    const isDue = this.#preflight.isDue || this.#rights.isDue;
+    if (this.#connections.client.status === "ready" && isDue) {
       await this.#preflight.check();
       await this.#rights.logDenied(undefined);
     }

@@ -2,6 +2,7 @@ import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import { StateReport } from "../../../base/state-report.js";
 import type { KeySpace } from "./keys.js";
+import { replyCode } from "./redis-error.js";
 import { loadScript, primariesOf, SCRIPT_NAMES, type ScriptClient } from "./scripts.js";
 
 /*
@@ -37,6 +38,7 @@ export class Rights {
   readonly #options: RightsOptions;
   readonly #report: StateReport;
   #isAsking = false;
+  #isDue = false;
 
   constructor(options: RightsOptions) {
     this.#options = options;
@@ -49,8 +51,14 @@ export class Rights {
     });
   }
 
-  /** Asks what is denied, and tells the log if it has changed. */
+  /** True if the last check got no reply, or another check was requested while it ran. */
+  get isDue(): boolean {
+    return this.#isDue;
+  }
+
+  /** Checks which permissions are missing, and logs them if they have changed. */
   async logDenied(error: unknown): Promise<void> {
+    this.#isDue = this.#isAsking;
     if (this.#isAsking) {
       return;
     }
@@ -59,7 +67,11 @@ export class Rights {
       const denied = await this.#ask();
       this.#report.note(denied.length === 0 ? undefined : denied.join(", "));
     } catch (failure) {
-      // A request that was not answered tells nothing, neither good nor bad.
+      if (replyCode(failure) === undefined) {
+        // `error` names one command at most, and must not replace the complete list in the log.
+        this.#isDue = true;
+        return;
+      }
       const denied = commandIn(failure) ?? commandIn(error);
       if (denied !== undefined) this.#report.note(denied);
     } finally {
