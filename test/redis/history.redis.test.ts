@@ -179,7 +179,8 @@ describe("a primary that was replaced and does not know it, J-07", () => {
       endpoint.turnTo(promoted);
       const again = await eventually(async () => await world.head().catch(() => undefined));
       expect(again.generation).toBe(followed.generation);
-      expect(await world.outcome(session)).toBe("revoked");
+      // Validations use the store's other connection, which reconnects separately.
+      expect(await eventually(() => world.outcome(session))).toBe("revoked");
 
       endpoint.turnTo(old);
       otherDoor.turnTo(old);

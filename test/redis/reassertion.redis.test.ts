@@ -97,7 +97,7 @@ async function startReplica(
   return { harness, world: await World.join(harness), data };
 }
 
-/** The answer that comes first once the name leads to the promoted Redis. */
+/** The first response from the promoted Redis. The store's two connections reconnect separately. */
 async function firstAnswer<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
   return await eventually(async () => await ask().catch(() => undefined), { intervalMs: 5 });
 }
@@ -137,7 +137,7 @@ describe("a revocation that a promoted Redis lacks", () => {
     expect(await firstAnswer(() => world.outcome(session))).toBe("revoked");
     expect(await world.outcome(spared)).toBe("valid");
     expect(harness.store.condition()).toMatchObject({ eventsLost: 1, eventsReasserted: 1 });
-    expect((await world.head()).sequence).toBe(1);
+    expect((await firstAnswer(() => world.head())).sequence).toBe(1);
   });
 
   it("is said again by a replica that began after it, which has read it", async () => {
@@ -244,7 +244,7 @@ describe("a revocation that a promoted Redis lacks", () => {
 
     expect(await firstAnswer(() => world.outcome(login))).toBe("valid");
     expect(harness.store.condition()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
-    expect((await world.head()).sequence).toBe(0);
+    expect((await firstAnswer(() => world.head())).sequence).toBe(0);
   });
 });
 
