@@ -1,9 +1,9 @@
 import { LASTING } from "#client/freshness/failure-report.js";
+import { formatDuration } from "#server/base/duration.js";
 import { COMMAND_DEADLINE_MS, HEALTH_DEADLINE_MS } from "#server/cli/operator/deadlines.js";
 import { createProgram } from "#server/cli/operator/program.js";
 import { PROBE_DEADLINE_MS } from "#server/cli/probe/issuer.js";
 import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
-import { formatDuration } from "#server/configuration/duration.js";
 import { VARIABLES, type VariableDefinition } from "#server/configuration/environment/variables.js";
 import { fileKeyOf, formatLimit, LIMIT_NAMES, LIMITS } from "#server/configuration/limits.js";
 import { policySchema } from "#server/configuration/policy-schema.js";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { formatDuration, parseDuration } from "./duration.js";
+import { formatDuration, parseDuration } from "../base/duration.js";
 
 /*
  * The kinds of value in the configuration file. Each states its bound in the words

@@ -1,4 +1,4 @@
-import { formatDuration } from "./duration.js";
+import { formatDuration } from "../base/duration.js";
 
 /*
  * Every bound of the process that an operator may move: the `limits` section of

@@ -7,8 +7,8 @@ import {
 import { status } from "@grpc/grpc-js";
 import { type Command, InvalidArgumentError } from "commander";
 
+import { parseDuration } from "../../base/duration.js";
 import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
-import { parseDuration } from "../../configuration/duration.js";
 import { call } from "./connection.js";
 import type { Operator, Runner } from "./operator.js";
 import { enumName, instantText, revisionText, type Row } from "./print.js";

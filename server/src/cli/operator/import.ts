@@ -6,8 +6,8 @@ import {
 } from "@coatcheck/proto";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
+import { parseDuration } from "../../base/duration.js";
 import { silentLog } from "../../base/log.js";
-import { parseDuration } from "../../configuration/duration.js";
 import { redisCredentials } from "../../configuration/redis-credentials.js";
 import { parseRedisUrl } from "../../store/redis/link/connection.js";
 import { Checkpoint, CheckpointError, type Progress } from "../import/checkpoint.js";

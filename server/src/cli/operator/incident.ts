@@ -5,8 +5,8 @@ import {
 } from "@coatcheck/proto";
 import { type Command, InvalidArgumentError } from "commander";
 
+import { parseDuration } from "../../base/duration.js";
 import { millisToDuration } from "../../codec/convert.js";
-import { parseDuration } from "../../configuration/duration.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Operator, Runner } from "./operator.js";

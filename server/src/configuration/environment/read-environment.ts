@@ -1,12 +1,12 @@
 import { z } from "zod";
 
+import { parseDuration } from "../../base/duration.js";
 import type { ListenAddress } from "../../base/listen-address.js";
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
 import { LOG_LEVELS, type LogLevel } from "../../telemetry/logging.js";
 import type { OtlpSettings } from "../../telemetry/otlp-export.js";
 import type { TlsFiles } from "../../transport/certificate-files.js";
 import { lackingProtection } from "../../transport/exposure.js";
-import { parseDuration } from "../duration.js";
 import { readOtlp } from "./read-otlp.js";
 import { isServiceLink } from "./service-links.js";
 import { boundOf, STALENESS_PRESETS, VARIABLES, type VariableName } from "./variables.js";

@@ -1,6 +1,6 @@
+import { formatDuration } from "../../base/duration.js";
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
 import { LOG_LEVELS } from "../../telemetry/logging.js";
-import { formatDuration } from "../duration.js";
 
 /** One variable, as messages and documents describe it. */
 export interface VariableDefinition {

@@ -1,4 +1,4 @@
-import { formatDuration } from "#server/configuration/duration.js";
+import { formatDuration } from "#server/base/duration.js";
 import type { DurationBounds } from "#server/configuration/fields.js";
 import { POLICY_DURATIONS, resolvePolicies } from "#server/configuration/policies.js";
 import { policySchema } from "#server/configuration/policy-schema.js";
