@@ -27,7 +27,7 @@ import {
 import { readArgument, readOptions, nested, type Shape } from "./read-options.js";
 
 /** This library's version, as the authority's operators see it. */
-export const SDK_VERSION = "0.1.0";
+export const SDK_VERSION = "0.2.0";
 
 /** The options of a client. */
 export interface SessionClientOptions {
