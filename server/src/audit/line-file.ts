@@ -1,8 +1,10 @@
 import { type FileHandle, open } from "node:fs/promises";
 
+import { printableJson } from "../base/printable.js";
+
 const LINE_END = 0x0a;
 
-/** A file that only grows, by whole lines. */
+/** A file that only grows, by whole lines of JSON. */
 export class LineFile {
   readonly #path: string;
 
@@ -23,7 +25,7 @@ export class LineFile {
       if (lines.length === 0) return;
       const isFile = (await file.stat()).isFile();
       const start = isFile && (await endsInLine(file)) ? "\n" : "";
-      await file.writeFile(`${start}${lines.join("\n")}\n`);
+      await file.writeFile(`${start}${printableJson(lines.join("\n"))}\n`);
       if (isFile) await file.datasync();
     } finally {
       await file.close();

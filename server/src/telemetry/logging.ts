@@ -1,6 +1,7 @@
 import { type DestinationStream, pino } from "pino";
 
 import type { Log } from "../base/log.js";
+import { printableJson } from "../base/printable.js";
 import { redact } from "../base/redact.js";
 
 /** The levels of the log, from everything to nothing. */
@@ -8,9 +9,6 @@ export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
 
 /** One of `LOG_LEVELS`. */
 export type LogLevel = (typeof LOG_LEVELS)[number];
-
-// JSON leaves these as they are, and they end a line or begin a terminal's command all the same.
-const CONTROL = /[\u007f-\u009f\u2028\u2029]/g;
 
 /**
  * Makes a log that writes JSON lines to stderr: stdout belongs to the banner, which people
@@ -28,13 +26,9 @@ export function createLog(level: LogLevel, destination?: DestinationStream): Log
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
       hooks: {
-        streamWrite: (line) => redact(line).replace(CONTROL, escape),
+        streamWrite: (line) => printableJson(redact(line)),
       },
     },
     destination ?? pino.destination({ dest: 2, sync: true }),
   );
-}
-
-function escape(character: string): string {
-  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }

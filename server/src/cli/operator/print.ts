@@ -1,6 +1,8 @@
 import type { Duration, Revision, Timestamp } from "@coatcheck/proto";
 import Table from "cli-table3";
 
+import { printable, printableJson } from "../../base/printable.js";
+
 /** One row of output: the same facts for people and for machines. */
 export type Row = Readonly<Record<string, Cell>>;
 
@@ -47,13 +49,13 @@ export function createPrinter(isJson: boolean): Printer {
 
 const jsonPrinter: Printer = {
   list: (_columns, rows) => {
-    console.log(JSON.stringify(rows, undefined, 2));
+    console.log(printableJson(JSON.stringify(rows, undefined, 2)));
   },
   one: (row) => {
-    console.log(JSON.stringify(row, undefined, 2));
+    console.log(printableJson(JSON.stringify(row, undefined, 2)));
   },
   line: (row) => {
-    console.log(JSON.stringify(row));
+    console.log(printableJson(JSON.stringify(row)));
   },
   note: () => undefined,
 };
@@ -82,14 +84,6 @@ const tablePrinter: Printer = {
     console.log(printable(sentence));
   },
 };
-
-// Callers' text may hold escape sequences, which a terminal obeys (S-45), and marks that turn the
-// order of letters around, so that a row reads as something else.
-const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
-
-function printable(text: string): string {
-  return text.replace(UNPRINTABLE, "\u00b7");
-}
 
 function show(value: Cell, separator = ", "): string {
   if (value === undefined || value.toString() === "") return "-";
