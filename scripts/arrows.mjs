@@ -105,7 +105,7 @@ export const ARROWS = {
     "cli/operator": [
       ...["base", "store/redis/link", "store/redis/doctor", "transport", "configuration"],
       ...["configuration/environment", "codec", "audit", ".", "cli/probe"],
-      ...["cli/import", "telemetry", "edge"],
+      ...["cli/import", "telemetry", "edge", "session"],
     ],
     cli: ["base", "configuration/environment", "cli/operator"],
   },

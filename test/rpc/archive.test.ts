@@ -25,6 +25,8 @@ it("keeps attributes encrypted in the archive, and opens them with their key alo
   const decrypt = ["archive", "decrypt", authority.configurationPath];
 
   const opened = await runOperator(decrypt, {}, line);
+  const resaved = await runOperator(decrypt, {}, `\ufeff${line.trim()}\r\n\r\n`);
+  const endless = await runOperator(decrypt, {}, `${line}${"[".repeat(1024 * 1024 + 1)}`);
   authority.useKeys({ ids: ["two"] });
   const closed = await runOperator(decrypt, {}, line);
 
@@ -34,5 +36,9 @@ it("keeps attributes encrypted in the archive, and opens them with their key alo
     subject: "alice",
     attributes: { diagnosis: "hay fever" },
   });
+  expect(resaved).toEqual(opened);
+  expect(endless).toMatchObject({ code: 2, stdout: opened.stdout });
+  expect(endless.stderr).toContain("line 2 is longer than 1048576 characters");
   expect(closed).toMatchObject({ code: 1, stdout: line });
+  expect(closed.stderr).toContain("The first is line 1.");
 });

@@ -1,3 +1,5 @@
+import { TextDecoder } from "node:util";
+
 import { readSmallFile } from "./small-file.js";
 
 /**
@@ -8,7 +10,7 @@ import { readSmallFile } from "./small-file.js";
  * caller must refuse a value that contains that character.
  */
 export function decodeText(bytes: Buffer): string {
-  return new TextDecoder(encodingOf(bytes)).decode(bytes).replaceAll(/\r\n?/g, "\n");
+  return decoderFor(bytes).decode(bytes).replaceAll(/\r\n?/g, "\n");
 }
 
 /** Reads a file with `decodeText`. Throws an `UnreadableFileError` as `readSmallFile` does. */
@@ -19,6 +21,11 @@ export function readTextFile(path: string, bytesMax: number): string {
 /** Reads a file that holds one secret, without the white space around it. */
 export function readSecretFile(path: string, bytesMax: number): string {
   return readTextFile(path, bytesMax).trim();
+}
+
+/** Makes the decoder for a stream that begins with these bytes. */
+export function decoderFor(start: Buffer): TextDecoder {
+  return new TextDecoder(encodingOf(start));
 }
 
 /** Without a mark, UTF-16 shows in the zero bytes of its first two characters, if they are ASCII. */

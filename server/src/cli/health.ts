@@ -6,17 +6,18 @@
 // The service "" is readiness (the default), "liveness" ignores Redis. It asks where the
 // environment says that the authority listens, with the authority's certificates if it has any.
 
-import { readFileSync } from "node:fs";
-
 import { type ChannelCredentials, Client, credentials, Metadata } from "@grpc/grpc-js";
 import { service as healthService } from "grpc-health-check";
 
 import { systemClock } from "../base/clock.js";
+import { readTextFile } from "../base/text.js";
 import {
   type EnvironmentSettings,
   readEnvironment,
 } from "../configuration/environment/read-environment.js";
 import { HEALTH_DEADLINE_MS } from "./operator/deadlines.js";
+
+const PEM_BYTES_MAX = 1024 * 1024;
 
 function main([service = "", address]: readonly string[]): void {
   const check = healthService["Check"];
@@ -54,8 +55,12 @@ function security({ tls }: EnvironmentSettings): ChannelCredentials {
   if (tls === undefined) {
     return credentials.createInsecure();
   }
-  const [key, cert] = [readFileSync(tls.keyPath), readFileSync(tls.certPath)];
+  const [key, cert] = [readPem(tls.keyPath), readPem(tls.certPath)];
   return credentials.createSsl(null, key, cert, { rejectUnauthorized: false });
+}
+
+function readPem(path: string): Buffer {
+  return Buffer.from(readTextFile(path, PEM_BYTES_MAX));
 }
 
 main(process.argv.slice(2));

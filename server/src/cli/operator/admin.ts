@@ -10,6 +10,7 @@ import {
 import type { Command } from "commander";
 
 import { parseCount } from "./audit.js";
+import { runBulk } from "./bulk.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Operator, Runner } from "./operator.js";
@@ -145,13 +146,19 @@ function viewPeriod(stats: PeriodStats): Row {
 async function reap({ connection, print }: Operator, isOnce: boolean): Promise<void> {
   const reapSessions = connection.admin.reapSessions.bind(connection.admin);
   let removed = 0;
-  let more: boolean;
-  do {
-    const round = await call(connection, reapSessions, ReapSessionsRequest.create());
-    removed += Number(round.removed);
-    ({ more } = round);
-  } while (more && !isOnce);
-  print.one({ removed, more });
+  let more = true;
+  await runBulk({
+    step: async () => {
+      const round = await call(connection, reapSessions, ReapSessionsRequest.create());
+      removed += Number(round.removed);
+      ({ more } = round);
+      return more && !isOnce;
+    },
+    report: () => {
+      print.one({ removed, more });
+    },
+    howToFinish: () => "Run the command again to finish.",
+  });
 }
 
 async function printWatchers({ connection, print }: Operator): Promise<void> {

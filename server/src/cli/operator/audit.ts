@@ -7,9 +7,9 @@ import {
 import { status } from "@grpc/grpc-js";
 import { type Command, InvalidArgumentError } from "commander";
 
-import { parseDuration } from "../../base/duration.js";
 import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
 import { call } from "./connection.js";
+import { echoInstant, INSTANT_HELP, parseMoment } from "./moment.js";
 import type { Operator, Runner } from "./operator.js";
 import { enumName, instantText, revisionText, type Row } from "./print.js";
 
@@ -37,6 +37,7 @@ export function addAuditCommand(program: Command, run: Runner): void {
     .option("--session <session-id>", "only of this session", "")
     .option("--since <instant>", "not before: 2026-01-31T12:00:00Z, or 5m ago", parseSince)
     .option("--limit <count>", "at most so many", parseCount, 50)
+    .addHelpText("after", INSTANT_HELP)
     .action(async (options: AuditOptions) => {
       await run(async (operator) => {
         await printEvents(operator, options);
@@ -105,24 +106,9 @@ function viewEvent(event: AuditEvent): Row {
 
 function parseSince(text: string): Since {
   const moment = parseMoment(text);
-  return "agoMs" in moment
-    ? { since: undefined, maxAge: millisToDuration(moment.agoMs) }
-    : { since: millisToTimestamp(moment.atMs), maxAge: undefined };
-}
-
-/** Reads an instant, or how long ago something was. */
-export function parseMoment(text: string): { readonly agoMs: number } | { readonly atMs: number } {
-  const agoMs = parseDuration(text.replace(/ ago$/, ""));
-  if (agoMs >= 0) {
-    return { agoMs };
-  }
-  const atMs = /^\d{4}-/.test(text) ? new Date(text).getTime() : NaN;
-  if (!(atMs >= 0)) {
-    throw new InvalidArgumentError(
-      "It must be an instant such as 2026-01-31T12:00:00Z, or a time ago such as 5m, 2h or 1d.",
-    );
-  }
-  return { atMs };
+  if ("agoMs" in moment) return { since: undefined, maxAge: millisToDuration(moment.agoMs) };
+  echoInstant("--since", moment.atMs);
+  return { since: millisToTimestamp(moment.atMs), maxAge: undefined };
 }
 
 /** Reads how many rows to print. */

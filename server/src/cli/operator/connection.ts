@@ -1,5 +1,3 @@
-import { readFileSync } from "node:fs";
-
 import {
   AdminServiceClient,
   CONNECTION_FAILURES,
@@ -34,6 +32,7 @@ import {
 } from "../../transport/certificate-files.js";
 import { COMMAND_DEADLINE_MS } from "./deadlines.js";
 import { CommandError, EXIT, exitCodeOf } from "./exit.js";
+import { readInput } from "./input.js";
 
 /** The authority's address and the certificates for it. Paths and names only: a secret is never an argument. */
 export interface ConnectionOptions {
@@ -87,6 +86,7 @@ const CHANNEL = {
 /** Makes the clients. Nothing connects before the first call. */
 export function connect(options: ConnectionOptions): Connection {
   const channel = channelCredentials(options);
+  const metadata = callerMetadata();
   const { target } = options;
   const sessions = new (onOwnGrpc(SessionServiceClient))(target, channel, CHANNEL);
   const revocations = new (onOwnGrpc(RevocationServiceClient))(target, channel, CHANNEL);
@@ -95,7 +95,7 @@ export function connect(options: ConnectionOptions): Connection {
     sessions,
     revocations,
     admin,
-    metadata: callerMetadata(),
+    metadata,
     close: () => {
       for (const client of [sessions, revocations, admin]) client.close();
     },
@@ -218,19 +218,21 @@ function channelCredentials(options: ConnectionOptions): ChannelCredentials {
   return credentials.createSsl(rootCertificates, privateKey, certificateChain);
 }
 
-function readOrRefuse(path: string): Buffer {
-  try {
-    return readFileSync(path);
-  } catch {
-    throw new CommandError(EXIT.usage, `Cannot read ${path}`);
-  }
-}
+const KEY_FILE_BYTES_MAX = 64 * 1024;
 
-/** Reads the service key, from its file or the environment; undefined where there is none. */
+/** Reads the service key from its file or the environment. Returns undefined if there is none. */
 export function readServiceKey(): string | undefined {
-  const source = readServiceKeySource();
-  const key =
-    source.path === undefined ? source.key : readOrRefuse(source.path).toString("utf8").trim();
+  const { path = "", key: given = "" } = readServiceKeySource();
+  const name = path === "" ? "COATCHECK_SERVICE_KEY" : "the file in COATCHECK_SERVICE_KEY_FILE";
+  const key = (path === "" ? given : readInput(path, name, KEY_FILE_BYTES_MAX)).trim();
+  // grpc-js would refuse such a key with an error that quotes it.
+  if (/[^ -~]/.test(key)) {
+    const cause = /[\r\n]/.test(key) ? "several lines" : "a control or non-ASCII character";
+    throw new CommandError(
+      EXIT.usage,
+      `Cannot use ${name}: it has ${cause}. A service key is one line of printable ASCII.`,
+    );
+  }
   return key === "" ? undefined : key;
 }
 

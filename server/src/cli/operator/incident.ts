@@ -124,11 +124,11 @@ async function setIncident(
   });
 }
 
-/** Milliseconds of `500ms`, `30s`, `15m`, `2h`, `1d`. */
+/** Reads an option that is a duration, in ms. */
 export function durationArgument(text: string): number {
   const millis = parseDuration(text);
   if (Number.isNaN(millis)) {
-    throw new InvalidArgumentError("It must be a number with ms, s, m, h or d, such as 30m.");
+    throw new InvalidArgumentError("It must be a duration with a unit, such as 30s, 15m or 1h30m.");
   }
   return millis;
 }

@@ -1,20 +1,28 @@
 import { InvalidArgumentError } from "commander";
 
+import { systemClock } from "../../base/clock.js";
 import type { ListenAddress } from "../../base/listen-address.js";
 import {
   EnvironmentError,
   parseMetricsListen,
 } from "../../configuration/environment/read-environment.js";
 
-/** Works until a signal of the system. A second signal ends the process. */
+/** Under npm or npx, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
+const SAME_SIGNAL_MS = 1000;
+
+/** Works until SIGINT or SIGTERM. A second signal ends the process. */
 export async function untilStopped<Result>(
   work: (stop: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const stopping = new AbortController();
-  function stop(): void {
+  let firstAtMs: number | undefined;
+  function stop(signal: NodeJS.Signals): void {
+    firstAtMs ??= systemClock.monotonicMs();
     stopping.abort();
+    if (systemClock.monotonicMs() - firstAtMs < SAME_SIGNAL_MS) return;
+    process.off(signal, stop).kill(process.pid, signal);
   }
-  process.once("SIGINT", stop).once("SIGTERM", stop);
+  process.on("SIGINT", stop).on("SIGTERM", stop);
   try {
     return await work(stopping.signal);
   } finally {

@@ -1,6 +1,3 @@
-import { readFileSync } from "node:fs";
-import { createInterface } from "node:readline";
-
 import {
   BatchRevokeSessionsRequest,
   FindSessionsRequest,
@@ -13,11 +10,22 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { systemClock } from "../../base/clock.js";
 import { millisToTimestamp } from "../../codec/convert.js";
-import { parseCount, parseMoment } from "./audit.js";
+import { parseCount } from "./audit.js";
+import { runBulk, showProgress } from "./bulk.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
+import { confirmCount } from "./input.js";
+import { echoInstant, INSTANT_HELP, parseMoment } from "./moment.js";
 import type { Operator, Runner } from "./operator.js";
-import { causeFields, type CauseOptions, viewReach, viewSession, withCause } from "./sessions.js";
+import { readSessionIds } from "./session-list.js";
+import {
+  causeFields,
+  type CauseOptions,
+  inAnySpelling,
+  viewReach,
+  viewSession,
+  withCause,
+} from "./sessions.js";
 
 /*
  * Commands about sessions that nobody can name one by one. `find` shows them, and `revoke-listed`
@@ -66,7 +74,7 @@ const BATCH_MAX = 256;
 const CREATED_BEFORE = [
   "--created-before <instant>",
   "only older ones: 2026-01-31T12:00:00Z, or 2h ago",
-  parseInstant,
+  parseCreatedBefore,
 ] as const;
 
 /** Adds `find`, `revoke-listed` and `revoke-tenant` to the commands of sessions. */
@@ -80,9 +88,12 @@ export function addManySessionCommands(sessions: Command, run: Runner): void {
     .option("--address <ip>", "only on a device with this address", parseName, "")
     .option("--origin <origin>", "only created by this service and instance", parseName, "")
     .addOption(
-      new Option("--state <state>", "only in this state").choices(STATES).default("active"),
+      inAnySpelling(
+        new Option("--state <state>", "only in this state").choices(STATES).default("active"),
+      ),
     )
     .option(...CREATED_BEFORE)
+    .addHelpText("after", INSTANT_HELP)
     .option("--limit <count>", "at most so many", parseCount, 1000)
     .option("--ids", "print the ids alone, for revoke-listed")
     .action(async (options: FindOptions) => {
@@ -107,6 +118,7 @@ export function addManySessionCommands(sessions: Command, run: Runner): void {
       .description("end all sessions of a tenant")
       .option("--client <client-id>", "only those of this client", parseName, "")
       .option(...CREATED_BEFORE)
+      .addHelpText("after", INSTANT_HELP)
       .option("--dry-run", "only count them")
       .option("--yes", "do not ask the number back"),
   ).action(async (tenantId: string, options: TenantOptions) => {
@@ -141,21 +153,29 @@ async function reencrypt(
   const rewrite = connection.admin.reencryptSessions.bind(connection.admin);
   const total = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
   let pageToken = options.resume;
-  for (let pages = 0; ; pages += 1) {
-    const page = await call(connection, rewrite, { keyId: options.to ?? "", pageToken });
-    total.rewritten += page.rewritten;
-    total.unchanged += page.unchanged;
-    total.unreadable += page.unreadable;
-    total.contended += page.contended;
-    pageToken = page.nextPageToken;
-    if (pageToken === "") break;
-    // Lines that stay, so that the place is known after any end of this process.
-    if (pages % PAGES_A_LINE === 0) {
-      const left = `${page.partitionsLeft} of 16 parts left`;
-      process.stderr.write(`${total.rewritten} rewritten, ${left}: --resume ${pageToken}\n`);
-    }
-  }
-  print.one(total);
+  let pages = 0;
+  await runBulk({
+    step: async () => {
+      const page = await call(connection, rewrite, { keyId: options.to ?? "", pageToken });
+      total.rewritten += page.rewritten;
+      total.unchanged += page.unchanged;
+      total.unreadable += page.unreadable;
+      total.contended += page.contended;
+      pageToken = page.nextPageToken;
+      // These lines stay on the screen, so that the cursor is known even after SIGKILL.
+      if (pageToken !== "" && pages % PAGES_A_LINE === 0) {
+        const left = `${page.partitionsLeft} of 16 parts left`;
+        process.stderr.write(`${total.rewritten} rewritten, ${left}: --resume ${pageToken}\n`);
+      }
+      pages += 1;
+      return pageToken !== "";
+    },
+    report: () => {
+      print.one(total);
+    },
+    howToFinish: () =>
+      `To finish, run the command again${pageToken === "" ? "." : ` with --resume ${pageToken}`}`,
+  });
   if (total.unreadable + total.contended > 0) {
     throw new CommandError(EXIT.failed, "Not all were rewritten: keep every key, and run it again");
   }
@@ -181,9 +201,9 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
     const page = await call(connection, search, request);
     for (const session of page.sessions) found.set(session.sessionId, session);
     pageToken = page.nextPageToken;
-    printProgress(`${found.size} found, ${page.partitionsLeft} of 16 parts to search`);
+    showProgress(`${found.size} found, ${page.partitionsLeft} of 16 parts to search`);
   } while (pageToken !== "" && found.size < options.limit);
-  printProgress("");
+  showProgress("");
   if (options.ids === true) {
     for (const sessionId of found.keys()) print.line({ session_id: sessionId }, sessionId);
   } else {
@@ -230,7 +250,7 @@ async function revokeTenant(
       return;
     }
     const about = sampled ? "about " : "";
-    await askBack(`${about}${matchedEstimate} sessions of ${tenantId}`, matchedEstimate);
+    await confirmCount(`${about}${matchedEstimate} sessions of ${tenantId}`, matchedEstimate);
   }
   const reply = await call(connection, revoke, request);
   print.one({
@@ -249,52 +269,36 @@ async function revokeListed(
   if (file === "-" && options.yes !== true) {
     throw new CommandError(EXIT.usage, "Cannot ask: standard input has the ids. Give --yes");
   }
-  const sessionIds = readIds(file);
+  const sessionIds = readSessionIds(file);
   if (options.yes !== true)
-    await askBack(`${sessionIds.length} sessions`, BigInt(sessionIds.length));
+    await confirmCount(`${sessionIds.length} sessions`, BigInt(sessionIds.length));
   const revoke = connection.admin.batchRevokeSessions.bind(connection.admin);
   const { reason, reasonUser, reasonAdmin, propagation, requestId } = causeFields(options);
   const cause = { reason, reasonUser, reasonAdmin, propagation, requestId };
   const total = { revoked: 0, already_revoked: 0, not_found: 0 };
   let reach = {};
-  for (let first = 0; first < sessionIds.length; first += BATCH_MAX) {
-    const batch = sessionIds.slice(first, first + BATCH_MAX);
-    const request = { tenantId: options.tenant, sessionIds: batch, ...cause };
-    const reply = await call(connection, revoke, BatchRevokeSessionsRequest.create(request));
-    total.revoked += reply.revoked;
-    total.already_revoked += reply.alreadyRevoked;
-    total.not_found += reply.notFound;
-    reach = viewReach(reply);
-    printProgress(`${first + batch.length} of ${sessionIds.length}`);
-  }
-  printProgress("");
-  print.one({ ...total, ...reach });
-}
-
-function readIds(file: string): readonly string[] {
-  let text: string;
-  try {
-    text = readFileSync(file === "-" ? 0 : file, "utf8");
-  } catch {
-    throw new CommandError(EXIT.usage, `Cannot read ${file}`);
-  }
-  const lines = text.split("\n").map((line) => line.trim());
-  return [...new Set(lines.filter((line) => line !== ""))];
-}
-
-/** Says how many sessions would end, and ends the command unless the number comes back. */
-async function askBack(sessions: string, count: bigint): Promise<void> {
-  process.stderr.write(`This ends ${sessions}. Type ${count} to go on: `);
-  for await (const answer of createInterface({ input: process.stdin })) {
-    if (answer.trim() === String(count)) return;
-    throw new CommandError(EXIT.failed, "That is not the number: no session was ended");
-  }
-  throw new CommandError(EXIT.failed, "No answer: no session was ended. In a script, give --yes");
-}
-
-/** Writes over its last line, where somebody watches. */
-function printProgress(text: string): void {
-  if (process.stderr.isTTY) process.stderr.write(`\r\u001b[K${text}`);
+  let done = 0;
+  await runBulk({
+    step: async () => {
+      const batch = sessionIds.slice(done, done + BATCH_MAX);
+      if (batch.length === 0) return false;
+      const request = { tenantId: options.tenant, sessionIds: batch, ...cause };
+      const reply = await call(connection, revoke, BatchRevokeSessionsRequest.create(request));
+      total.revoked += reply.revoked;
+      total.already_revoked += reply.alreadyRevoked;
+      total.not_found += reply.notFound;
+      reach = viewReach(reply);
+      done += batch.length;
+      showProgress(`${done} of ${sessionIds.length}`);
+      return done < sessionIds.length;
+    },
+    report: () => {
+      const remaining = sessionIds.length - done;
+      print.one({ ...total, ...(remaining > 0 && { remaining }), ...reach });
+    },
+    howToFinish: () =>
+      `${done} of ${sessionIds.length} ids are done. It is safe to run the command again.`,
+  });
 }
 
 /** Refuses an empty text, as a variable that is not set gives it: it would mean all sessions. */
@@ -303,9 +307,10 @@ export function parseName(text: string): string {
   return text;
 }
 
-function parseInstant(text: string): Timestamp {
+function parseCreatedBefore(text: string): Timestamp {
   const moment = parseMoment(text);
-  return millisToTimestamp(
-    "agoMs" in moment ? Math.floor(systemClock.wallMs()) - moment.agoMs : moment.atMs,
-  );
+  const atMs =
+    "agoMs" in moment ? Math.max(0, Math.floor(systemClock.wallMs()) - moment.agoMs) : moment.atMs;
+  echoInstant("--created-before", atMs);
+  return millisToTimestamp(atMs);
 }

@@ -1,5 +1,7 @@
 import { Command, CommanderError, Option } from "commander";
 
+import { printable } from "../../base/printable.js";
+import { redact } from "../../base/redact.js";
 import { SERVER_VERSION } from "../../base/version.js";
 import { DEFAULT_ADDRESS } from "../../configuration/environment/variables.js";
 import { addAdminCommands } from "./admin.js";
@@ -45,11 +47,16 @@ export async function runOperator(args: readonly string[]): Promise<ExitCode> {
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
     if (error instanceof CommandError) {
-      process.stderr.write(`${error.message}\n`);
+      writeError(`${error.message}\n`);
       return error.exitCode;
     }
     throw error;
   }
+}
+
+/** An error can quote an argument or a server's text, so it gets no token or control character. */
+function writeError(text: string): void {
+  process.stderr.write(redact(text).split("\n").map(printable).join("\n"));
 }
 
 /** Makes the command line with all its commands. */
@@ -58,11 +65,14 @@ export function createProgram(): Command {
     .description("Operates a Coatcheck session authority")
     .version(SERVER_VERSION)
     .addOption(
-      new Option("--target <address>", "the authority, any gRPC name")
+      new Option(
+        "--target <address>",
+        "gRPC address of the authority; if repeated, probe uses all and other commands the last",
+      )
         .env("COATCHECK_TARGET")
         .default(DEFAULT_TARGETS, DEFAULT_ADDRESS)
         .argParser((target, before: readonly string[]) =>
-          before === DEFAULT_TARGETS ? [target] : [...before, target],
+          before === DEFAULT_TARGETS ? [target.trim()] : [...before, target.trim()],
         ),
     )
     .addOption(new Option("--ca <file>", "who signed its certificate").env("COATCHECK_CA"))
@@ -77,14 +87,11 @@ export function createProgram(): Command {
         `COATCHECK_SERVICE_KEY_FILE names.\n${EXIT_CODES}`,
     )
     .exitOverride()
+    .configureOutput({ outputError: writeError })
     .showHelpAfterError("(--help says more)");
   function authority(): ConnectionOptions {
     const { target: targets, ...options } = program.opts<GlobalOptions>();
-    const [target = DEFAULT_ADDRESS, ...more] = targets;
-    if (more.length > 0) {
-      throw new CommandError(EXIT.usage, "Cannot ask several --target at once: only probe does");
-    }
-    return { ...options, target };
+    return { ...options, target: targets.at(-1) ?? DEFAULT_ADDRESS };
   }
   const run: Runner = async (work) => {
     const connection = connect(authority());

@@ -74,7 +74,7 @@ export function addSessionCommands(program: Command, run: Runner): Command {
         const { session, usage } = await call(
           connection,
           get,
-          GetSessionRequest.create({ sessionId }),
+          GetSessionRequest.create({ sessionId: sessionId.trim() }),
         );
         if (session === undefined) return;
         print.one({
@@ -91,7 +91,8 @@ export function addSessionCommands(program: Command, run: Runner): Command {
 
 function addRevoke(sessions: Command, run: Runner): void {
   withCause(sessions.command("revoke <session-id>").description("end one session")).action(
-    async (sessionId: string, options: CauseOptions) => {
+    async (given: string, options: CauseOptions) => {
+      const sessionId = given.trim();
       await run(async ({ connection, print }) => {
         const revoke = connection.sessions.revokeSession.bind(connection.sessions);
         const request = RevokeSessionRequest.create({
@@ -151,22 +152,27 @@ function scopeOf({ except, device }: SubjectOptions): RevokeSubjectSessionsReque
 /** Adds the options that state the cause of a revocation. */
 export function withCause(command: Command): Command {
   const reason = new Option("--reason <reason>", "why").choices(REASONS).default("admin");
-  const parse = reason.parseArg;
+  const until = new Option(
+    "--until <stage>",
+    "how far it has to go before the command ends, if it can",
+  )
+    .choices(STAGES)
+    .default("committed");
   return command
-    .addOption(
-      // The SDK writes them with hyphens.
-      reason.argParser(
-        (given: string, before: string) => parse?.(given.replaceAll("-", "_"), before) ?? given,
-      ),
-    )
-    .addOption(
-      new Option("--until <stage>", "how far it has to go before the command ends, if it can")
-        .choices(STAGES)
-        .default("committed"),
-    )
+    .addOption(inAnySpelling(reason))
+    .addOption(inAnySpelling(until))
     .option("--note <sentence>", "for the audit trail", "")
     .option("--message <sentence>", "for the user", "")
     .option("--request-id <id>", "repeat an earlier attempt with its id");
+}
+
+/** Accepts an option's choices as the contract and the SDK spell them: `USER_LOGOUT`, `user-logout`. */
+export function inAnySpelling(option: Option): Option {
+  const choose = option.parseArg;
+  return option.argParser(
+    (given: string, before: string) =>
+      choose?.(given.trim().toLowerCase().replaceAll("-", "_"), before) ?? given,
+  );
 }
 
 /** The cause as request fields. A request id of its own lets the gRPC library repeat the call. */

@@ -123,13 +123,6 @@ describe("a usage that cannot be meant", () => {
     authority.remove();
   });
 
-  it("is several authorities for a command that asks one", async () => {
-    const targets = ["--target", "127.0.0.1:1", "--target", "127.0.0.1:2"];
-
-    expect(await runOperator([...targets, "stats"])).toBe(2);
-    expect(stderr).toBe("Cannot ask several --target at once: only probe does\n");
-  });
-
   it.each([
     ["--instances", "0"],
     ["--instances", "33"],
@@ -148,24 +141,27 @@ describe("a usage that cannot be meant", () => {
         "--stop-creating; incident end ends one\n",
     );
   });
+});
 
-  it.each(["yesterday", "5", "5 minutes", "2026", "1969-01-01T00:00:00Z"])(
-    "is an audit since %s",
-    async (since) => {
-      expect(await runOperator(["audit", "--since", since])).toBe(2);
-      expect(stderr).toContain(
-        "It must be an instant such as 2026-01-31T12:00:00Z, or a time ago such as 5m, 2h or 1d.",
-      );
-    },
-  );
+describe("an option that is an instant", () => {
+  it.each([
+    ["yesterday", "is not a date"],
+    ["5", "is not a date"],
+    ["0", "is not a date"],
+    ["2026", "is not a date"],
+    ["1969-01-01T00:00:00Z", "is before 1970"],
+    ["2026-02-30", "names a day that does not exist"],
+    ["04.01.2025 09:30", "is ambiguous"],
+  ])("refuses %j", async (instant, cause) => {
+    expect(await runOperator(["audit", "--since", instant])).toBe(2);
+    expect(await runOperator(["sessions", "find", "--created-before", instant])).toBe(2);
+    expect(stderr.split(`is invalid. It ${cause}`)).toHaveLength(3);
+  });
 
-  it.each(["5m", "5m ago", "1d", "2026-01-31", "2026-01-31T12:00:00Z"])(
-    "is no audit since %s",
-    async (since) => {
-      // Nobody listens there: it got as far as to ask.
-      expect(await runOperator(["--target", "127.0.0.1:1", "audit", "--since", since])).toBe(3);
-    },
-  );
+  it.each(["5m", "5m ago", "5 minutes ago", "1h30m"])("accepts %j", async (since) => {
+    // Nothing listens on this port, so exit code 3 shows that the option was accepted.
+    expect(await runOperator(["--target", "127.0.0.1:1", "audit", "--since", since])).toBe(3);
+  });
 });
 
 describe("config check", () => {

@@ -1,0 +1,44 @@
+import { CommandError, EXIT } from "./exit.js";
+import { untilStopped } from "./long-running.js";
+
+/** A change that takes many requests. */
+interface BulkWork {
+  /** Makes the next request. Resolves with true while more remain. */
+  step(): Promise<boolean>;
+  /** Prints the totals of the requests that succeeded. */
+  report(): void;
+  /** Says how to finish work that stopped early. */
+  howToFinish(): string;
+}
+
+/**
+ * Runs the steps and reports the totals, also if a request fails or a signal arrives. After a
+ * signal it waits for the request in flight, so that the totals are exact.
+ */
+export async function runBulk(work: BulkWork): Promise<void> {
+  let steps = 0;
+  let early: CommandError | undefined;
+  try {
+    await untilStopped(async (stop) => {
+      for (; await work.step(); steps += 1) {
+        if (!stop.aborted) continue;
+        early = new CommandError(EXIT.failed, `Interrupted. ${work.howToFinish()}`);
+        return;
+      }
+    });
+  } catch (error) {
+    // If the authority refused the first request, there is nothing to report.
+    const isKnown = error instanceof CommandError;
+    if (!isKnown || (steps === 0 && error.exitCode !== EXIT.unavailable)) throw error;
+    const caveat = "The totals omit the failed request, which may have been applied in part.";
+    early = new CommandError(error.exitCode, `${error.message}\n${caveat} ${work.howToFinish()}`);
+  }
+  showProgress("");
+  work.report();
+  if (early !== undefined) throw early;
+}
+
+/** Overwrites the last line of a terminal. */
+export function showProgress(text: string): void {
+  if (process.stderr.isTTY) process.stderr.write(`\r\u001b[K${text}`);
+}

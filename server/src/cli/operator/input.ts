@@ -1,0 +1,63 @@
+import { closeSync, openSync, readSync } from "node:fs";
+
+import { decoderFor, decodeText } from "../../base/text.js";
+import { CommandError, EXIT } from "./exit.js";
+
+/** The file descriptor of standard input. */
+export const STDIN = 0;
+
+const LINE_LENGTH_MAX = 1024 * 1024;
+
+/**
+ * Reads a text file. Unlike a server, a command can wait for a pipe, so it accepts one. Errors
+ * call the file `name` and do not show the path, which can be a secret in the wrong variable.
+ */
+export function readInput(path: string | typeof STDIN, name: string, bytesMax: number): string {
+  const bytes = Buffer.allocUnsafe(bytesMax + 1);
+  let length = 0;
+  try {
+    const file = path === STDIN ? path : openSync(path, "r");
+    for (let read = -1; read !== 0 && length <= bytesMax; length += read) {
+      read = readSync(file, bytes, length, bytes.length - length, null);
+    }
+    if (file !== STDIN) closeSync(file);
+  } catch (error) {
+    const code = error instanceof Error && "code" in error ? String(error.code) : "unknown";
+    throw new CommandError(EXIT.usage, `Cannot read ${name} (${code})`);
+  }
+  if (length > bytesMax) {
+    throw new CommandError(EXIT.usage, `Cannot read ${name}: it is larger than ${bytesMax} bytes`);
+  }
+  return decodeText(bytes.subarray(0, length));
+}
+
+/** Yields the lines of standard input as they arrive, decoded as `decodeText` does. */
+export async function* standardInputLines(): AsyncGenerator<string, void> {
+  let decoder: ReturnType<typeof decoderFor> | undefined;
+  let [rest, count] = ["", 0];
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    decoder ??= decoderFor(chunk);
+    // A CR at the end of a chunk can be the first half of a CRLF.
+    const lines = (rest + decoder.decode(chunk, { stream: true })).split(/\r?\n|\r(?!$)/);
+    rest = lines.pop() ?? "";
+    count += lines.length;
+    yield* lines;
+    if (rest.length > LINE_LENGTH_MAX) {
+      throw new CommandError(
+        EXIT.usage,
+        `Cannot read standard input: line ${count + 1} is longer than ${LINE_LENGTH_MAX} characters`,
+      );
+    }
+  }
+  if (rest !== "") yield rest.replace(/\r$/, "");
+}
+
+/** Asks the operator to type the number of sessions to revoke. Ends the command on any other reply. */
+export async function confirmCount(sessions: string, count: bigint): Promise<void> {
+  process.stderr.write(`This ends ${sessions}. Type ${count} to go on: `);
+  for await (const answer of standardInputLines()) {
+    if (answer.trim() === String(count)) return;
+    throw new CommandError(EXIT.failed, "That is not the number: no session was ended");
+  }
+  throw new CommandError(EXIT.failed, "No answer: no session was ended. In a script, give --yes");
+}

@@ -1,0 +1,33 @@
+import { InvalidArgumentError } from "commander";
+
+import { parseDuration } from "../../base/duration.js";
+import { InstantError, parseInstant } from "../../base/instant.js";
+
+/** The help for the commands that take an instant. */
+export const INSTANT_HELP =
+  "\nAn <instant> is a date such as 2026-01-31T12:00:00Z, or a time ago such as 2h. Without a " +
+  "time zone,\n2026-01-31 is midnight UTC, and every other form, such as 2026-01-31 00:00, is " +
+  "local time.\nThe command prints the instant that it understood on standard error.";
+
+/** The last instant of the year 9999, which is the limit of a protobuf Timestamp. */
+const LATEST_MS = 253_402_300_799_999;
+
+/** Reads the value of an option: an instant, or a time ago. */
+export function parseMoment(text: string): { readonly agoMs: number } | { readonly atMs: number } {
+  // A bare 0 can mean 1970 as well as now.
+  const agoMs = text.trim() === "0" ? NaN : parseDuration(text.replace(/ ago$/i, ""));
+  if (agoMs >= 0) return { agoMs };
+  try {
+    const { atMs } = parseInstant(text);
+    if (atMs < 0 || atMs > LATEST_MS) throw new InstantError("is before 1970 or after 9999");
+    return { atMs };
+  } catch (error) {
+    if (!(error instanceof InstantError)) throw error;
+    throw new InvalidArgumentError(`${error.message} A time ago, such as 5m or 2h, also works.`);
+  }
+}
+
+/** Prints the instant that an option was understood as. */
+export function echoInstant(option: string, atMs: number): void {
+  process.stderr.write(`${option} is ${new Date(atMs).toISOString()}\n`);
+}
