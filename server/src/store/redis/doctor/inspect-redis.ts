@@ -1,8 +1,9 @@
 import type { Clock } from "../../../base/clock.js";
 import { createPlainClient, parseRedisUrl, type RedisCredentials } from "../link/connection.js";
+import { DatabaseError } from "../link/database.js";
 import { createKeySpace } from "../link/keys.js";
 import { inspectAuditTrail } from "./audit-trail.js";
-import type { Finding } from "./finding.js";
+import { type Finding, refuse } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
 import { inspectTimesToLive } from "./memory.js";
 import { inspectSchema } from "./schema.js";
@@ -40,8 +41,10 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
   });
   // The reason that a connection does not come up is told here alone.
   let trouble: string | undefined;
+  let refusal: Finding | undefined;
   client.on("error", (error: unknown) => {
     trouble = codeOf(error) ?? trouble;
+    if (error instanceof DatabaseError) refusal = refuse("database", error.message);
   });
   try {
     await client.connect();
@@ -55,6 +58,7 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
       await inspectAuditTrail(client, { keys, clock }),
     ];
   } catch (error) {
+    if (refusal !== undefined) return [refusal];
     throw new InspectionError(reasonOf(codeOf(error) ?? trouble));
   } finally {
     client.disconnect();

@@ -3,6 +3,7 @@ import type { ConnectionOptions as SecureOptions } from "node:tls";
 
 import { Cluster, Redis, type ClusterOptions, type RedisOptions } from "ioredis";
 
+import { DatabaseError, requireDatabase } from "./database.js";
 import { defineScripts, type ScriptClient } from "./scripts.js";
 
 /** The place of Redis, read from a URL. */
@@ -35,7 +36,8 @@ export interface ConnectionOptions {
   readonly credentials?: (() => RedisCredentials) | undefined;
 }
 
-const URL_SHAPE = /^(rediss?)(?:\+(sentinel|cluster))?:\/\/(?:(.*)@)?([^/@]+)(?:\/([^/?]*))?$/;
+const URL_SHAPE =
+  /^(rediss?)(?:\+(sentinel|cluster))?:\/\/(?:(.*)@)?([^/@?]+)(?:\/([^?]*))?(\?.*)?$/;
 const DEFAULT_PORT = { single: 6379, sentinel: 26379, cluster: 6379 } as const;
 /** The time that one attempt to connect may take, in ms. */
 export const CONNECT_TIMEOUT_MS = 2_000;
@@ -59,16 +61,13 @@ export function parseRedisUrl(url: string): RedisTarget {
         "redis[s]+sentinel://host,host/name or redis[s]+cluster://host,host",
     );
   }
-  const [, scheme, mode, login, hosts = "", path = ""] = match;
-  const kind = mode === "sentinel" || mode === "cluster" ? mode : "single";
-  const database = kind === "single" && path !== "" ? Number(path) : 0;
-  if (!Number.isInteger(database) || (kind === "sentinel" && path === "")) {
+  const [, scheme, mode, login, hosts = "", path = "", query] = match;
+  if (query !== undefined) {
     throw new Error(
-      kind === "sentinel"
-        ? "Cannot read the Redis URL: after the Sentinels it must name the primary"
-        : "Cannot read the Redis URL: after the host it must name a database by number",
+      "Cannot read the Redis URL: it takes no query; name a database as in redis://host:port/2",
     );
   }
+  const kind = mode === "sentinel" || mode === "cluster" ? mode : "single";
   const [username, password] = readLogin(login);
   return {
     kind,
@@ -76,9 +75,32 @@ export function parseRedisUrl(url: string): RedisTarget {
     tls: scheme === "rediss",
     username,
     password,
-    name: kind === "sentinel" ? path : undefined,
-    database,
+    name: kind === "sentinel" ? readPrimaryName(path) : undefined,
+    database: kind === "sentinel" ? 0 : readDatabase(path, kind),
   };
+}
+
+function readPrimaryName(path: string): string {
+  if (path === "" || path.includes("/")) {
+    throw new Error(
+      "Cannot read the Redis URL: after the Sentinels it must name the primary and nothing else; " +
+        "a Sentinel URL always uses database 0, and COATCHECK_NAMESPACE separates deployments",
+    );
+  }
+  return path;
+}
+
+function readDatabase(path: string, kind: "single" | "cluster"): number {
+  const database = Number(path);
+  if (kind === "cluster" && database !== 0) {
+    throw new DatabaseError(
+      "a cluster has only database 0, and COATCHECK_NAMESPACE separates deployments",
+    );
+  }
+  if (!Number.isInteger(database)) {
+    throw new Error("Cannot read the Redis URL: after the host it must name a database by number");
+  }
+  return database;
 }
 
 function readLogin(
@@ -209,6 +231,7 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
     isLeaving = false;
   });
   hearLateErrors(client);
+  requireDatabase(client, target.database);
   return client;
 }
 

@@ -23,6 +23,12 @@ const SENTENCES: readonly (readonly [part: RegExp, reason: string])[] = [
 /** A code of Redis at the beginning, or one of the system within a sentence about Sentinels. */
 const CODE = /^([A-Z]{3,})\b|\b(E[A-Z]{5,}|EPIPE|WRONGPASS|NOAUTH|NOPERM)\b/;
 
+/** The choices of an operator whose URL names a database that Redis does not select. */
+export const DATABASE_ADVICE =
+  "Coatcheck before 0.2.0 silently used database 0 in this case. If it ran that way, a URL " +
+  "ending in /0 keeps the existing sessions. To change the database, stop every instance first " +
+  "(before granting +select, too): instances on different databases do not share revocations";
+
 /** Codes that are more than a word to look up. */
 const MEANINGS: Readonly<Record<string, string>> = {
   BUSY: "a script has been running for too long",
@@ -44,6 +50,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   OOM: "it is at its memory limit, and takes nothing new",
   PROTOCOL: "what answers there is not Redis, or wants TLS",
   READONLY: "it is a replica, and takes no changes",
+  SELECT_REFUSED: `it refuses to select the database in the URL. ${DATABASE_ADVICE}`,
   TIMEOUT: "it does not answer in time",
   TRYAGAIN: "a slot of the cluster is being moved",
   WRONGPASS: "it refuses the user or the password",

@@ -8,6 +8,7 @@ import {
   createScriptClient,
   type RedisTarget,
 } from "./connection.js";
+import { DatabaseError } from "./database.js";
 import { failureReason } from "./failure-reason.js";
 import type { ConnectionState, LinkState } from "./link-state.js";
 import { type LinkOptions, RedisLink } from "./redis-link.js";
@@ -51,6 +52,7 @@ export class RedisConnections {
   readonly #clients: readonly ScriptClient[];
   /** The connections whose Redis has all scripts. */
   readonly #prepared = new Set<ScriptClient>();
+  #databaseError: DatabaseError | undefined;
 
   constructor(options: RedisConnectionsOptions) {
     this.client = this.#open("calls", options);
@@ -60,11 +62,15 @@ export class RedisConnections {
     this.#clients = [this.client, client];
   }
 
-  /** Connects, and waits for that a while. Later the connections come up by themselves. */
+  /**
+   * Connects, and waits for that a while. Later the connections come up by themselves.
+   * Rejects only if Redis refuses the database.
+   */
   async connect(): Promise<void> {
     // The driver asks Sentinels that are away on and on before it gives up.
     const deadlineMs = systemClock.monotonicMs() + CONNECT_TIMEOUT_MS;
     await within(deadlineMs, this.#connectAll());
+    if (this.#databaseError !== undefined) throw this.#databaseError;
   }
 
   async #connectAll(): Promise<void> {
@@ -108,6 +114,9 @@ export class RedisConnections {
     { target, connection, onReady, onNodes }: RedisConnectionsOptions,
   ): ScriptClient {
     const client = createScriptClient(target, { name, ...connection });
+    client.on("error", (error: unknown) => {
+      if (error instanceof DatabaseError) this.#databaseError = error;
+    });
     client.on("ready", () => {
       this.#prepared.delete(client);
       this.#prepare(client).catch(ignore);
