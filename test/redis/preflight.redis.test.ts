@@ -90,10 +90,18 @@ describe("an authority's process on an unfit Redis", () => {
       [
         "Cannot start: this Redis is not fit for sessions",
         "  eviction-policy: allkeys-lru: evicting a revocation brings its session back; set noeviction",
-        "  persistence: none: a restart forgets every revocation and every session",
         "COATCHECK_DANGEROUS_REDIS=1 starts all the same",
       ].join("\n"),
     );
+  });
+
+  it("starts with a warning if Redis only lacks persistence", async () => {
+    const child = startAuthority(await startServer({ appendonly: "no", save: "" }));
+
+    await child.waitForLine(/listens on/);
+    await child.kill("SIGTERM");
+
+    expect(child.stderr).toContain("persistence: none: a restart forgets every revocation");
   });
 
   it("starts where the setting says so, and its log warns", async () => {
@@ -109,14 +117,22 @@ describe("an authority's process on an unfit Redis", () => {
 describe("a store's look at its Redis", () => {
   it.each([
     ["eviction-policy", { "maxmemory-policy": "volatile-lru" }],
-    ["persistence", { appendonly: "no", save: "" }],
-  ])("refuses %s and names nothing else, S-36, S-37", async (check, config) => {
+    ["eviction-policy", UNSAFE],
+  ])("refuses %s and names nothing else, S-36", async (check, config) => {
     const server = await startServer({ ...SAFE, ...config });
 
     const refusal = storeOf(server.url).store.start();
 
     await expect(refusal).rejects.toThrow(UnsafeRedisError);
     await expect(refusal).rejects.toThrow(new RegExp(`^[^\n]+\n  ${check}: [^\n]+\n[^\n]+$`));
+  });
+
+  it("keeps reporting a Redis without persistence as unsafe after it has started, S-37", async () => {
+    const { store } = storeOf((await startServer({ appendonly: "no", save: "" })).url);
+
+    await store.start();
+
+    expect(store.condition().unfitChecks).toEqual(["persistence"]);
   });
 
   it("lets a fit one pass without a word", async () => {

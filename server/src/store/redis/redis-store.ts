@@ -195,9 +195,9 @@ class RedisStore implements Store {
     await this.#connections.connect();
     this.#hasStarted = true;
     if (this.#connections.calls.isConnected) await this.#preflight.check();
-    const { failures } = this.#preflight;
-    if (failures.length > 0 && this.#options.dangerousRedis !== true) {
-      throw new UnsafeRedisError(failures);
+    const { blockers } = this.#preflight;
+    if (blockers.length > 0 && this.#options.dangerousRedis !== true) {
+      throw new UnsafeRedisError(blockers);
     }
     this.#scheduleReap();
     this.#sweeper.start();

@@ -78,6 +78,14 @@ export class Preflight {
     return this.#findings.filter(({ check, level }) => level === "refuse" && !PASSING.has(check));
   }
 
+  /**
+   * The failures that prevent a start. Missing persistence does not: a restart then loses the
+   * sessions together with their revocations, so it is only logged and counted.
+   */
+  get blockers(): readonly Finding[] {
+    return this.failures.filter(({ check }) => check !== "persistence");
+  }
+
   /** The time for which a primary may go on answering after it was replaced, in ms; Infinity: not known. */
   get replacedForMs(): number {
     return this.#replacedForMs;
