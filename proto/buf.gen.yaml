@@ -26,3 +26,6 @@ plugins:
       - unrecognizedEnum=false
       # TypeScript 7 rejects the helper type that this would bring.
       - useExactTypes=false
+      # Encoders then treat a missing field as its default. The exported types are those of
+      # src/gen/contract.ts, which scripts/contract-types.ts writes.
+      - useOptionals=all

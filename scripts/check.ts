@@ -4,7 +4,7 @@
 
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { extname, join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { BASELINE, GENERATED, generateInto } from "./contract.js";
@@ -106,7 +106,7 @@ function differences(path: string, folder: string): string[] {
 function filesUnder(root: string, path: string): string[] {
   const absolute = join(root, path);
   if (!existsSync(absolute)) return [];
-  if (path.endsWith(".binpb")) return [path];
+  if (extname(path) !== "") return [path];
   return readdirSync(absolute, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => join(path, entry.parentPath.slice(absolute.length), entry.name));

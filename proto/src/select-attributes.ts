@@ -1,4 +1,4 @@
-import type { GetSessionRequest } from "./gen/coatcheck/v1/session_service.js";
+import type { GetSessionRequest } from "./gen/contract.js";
 
 /** Selects the attributes that a GetSession asks for: all, where it names no key and no prefix. */
 export function selectAttributes(

@@ -64,7 +64,7 @@ interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
 export function createAdminService(
   environment: AdminEnvironment,
   calls: CallEnvironment,
-): AdminServiceServer {
+): Required<AdminServiceServer> {
   const { store, counters, waits } = environment;
   const revoking = { store: store.sessions, counters, waits };
   return {

@@ -64,7 +64,9 @@ type Services = typeof SessionServiceService &
 export type MethodName = keyof Services;
 
 /** The request of a method, decoded. */
-type RequestOf<Method extends MethodName> = ReturnType<Services[Method]["requestDeserialize"]>;
+type RequestOf<Method extends MethodName> = Required<
+  ReturnType<Services[Method]["requestDeserialize"]>
+>;
 
 /** The methods that name sessions by an id or a token; a tenant beside it is a precondition. */
 type OfSessions =

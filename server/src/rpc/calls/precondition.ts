@@ -1,10 +1,13 @@
+import type { Added } from "@coatcheck/proto";
+
 import { type Caller, tenantIdsOf } from "../../callers/caller.js";
 import type { Precondition } from "../../store/commands/precondition.js";
 
 /** The part of a request that says whose session it means. */
-interface Named {
+interface Named extends Added<{
   /** Empty: any tenant of the caller. */
   readonly tenantId: string;
+}> {
   /** Only with a tenant, as the rules of the request make sure. */
   readonly subject?: string | undefined;
 }

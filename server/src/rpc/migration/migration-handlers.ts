@@ -18,7 +18,7 @@ import { revokeImportedSession } from "./revoke-imported-session.js";
 export function createMigrationHandlers(
   environment: SessionEnvironment,
   calls: CallEnvironment,
-): Pick<SessionServiceServer, MigrationMethod> {
+): Pick<Required<SessionServiceServer>, MigrationMethod> {
   const rules = timedRules(() => environment.clock.wallMs()).create;
   function failed(error: unknown): ImportResult {
     const rpcError = explain(error, SessionServiceService.importSessions.path, calls.log);

@@ -1,3 +1,5 @@
+import type { Added } from "@coatcheck/proto";
+
 import {
   type FieldRule,
   type FieldsOf,
@@ -16,8 +18,7 @@ const TENANT_BYTES_MAX = 128;
 /** A subject, in UTF-8 bytes: an address of mail has at most 254. */
 export const SUBJECT_BYTES_MAX = 256;
 
-interface Owned {
-  readonly tenantId: string;
+interface Owned extends Added<{ readonly tenantId: string }> {
   readonly subject?: string | undefined;
 }
 

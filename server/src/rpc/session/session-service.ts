@@ -37,7 +37,7 @@ export type MigrationMethod = "importSessions" | "exchangeSession" | "revokeImpo
 
 /** The contract's methods, of which the two hot ones answer in bytes. */
 type SessionHandlers = Pick<
-  SessionServiceServer,
+  Required<SessionServiceServer>,
   Exclude<keyof SessionServiceService, HotMethod | MigrationMethod>
 > & {
   readonly validateSession: handleUnaryCall<

@@ -30,119 +30,161 @@ export interface GetStatsRequest {
    * The days (UTC) of the period, of which the last is today; at most 31. 0: no
    * period, and the answer needs no store.
    */
-  days: number;
+  days?:
+    | number
+    | undefined;
   /**
    * Only of this tenant; needs `days`. The answer then says nothing of the replica,
    * which serves others too. Empty: all, for a caller of every tenant.
    */
-  tenantId: string;
+  tenantId?: string | undefined;
 }
 
 /** Counters of this replica since it started, and gauges of now. */
 export interface GetStatsResponse {
   /** The server's version. */
-  serverVersion: string;
+  serverVersion?:
+    | string
+    | undefined;
   /** "memory" or "redis". */
-  store: string;
+  store?:
+    | string
+    | undefined;
   /** The time since the replica started. */
-  uptime:
+  uptime?:
     | Duration
     | undefined;
   /** Answers by outcome, of ValidateSession and of each item of a batch. */
-  outcomes: OutcomeCount[];
+  outcomes?:
+    | OutcomeCount[]
+    | undefined;
   /** Sessions created. */
-  sessionsCreated: bigint;
+  sessionsCreated?:
+    | bigint
+    | undefined;
   /** Events appended to the log by calls to this replica. */
-  eventsAppended: bigint;
+  eventsAppended?:
+    | bigint
+    | undefined;
   /** Streams open now. */
-  watchers: number;
+  watchers?:
+    | number
+    | undefined;
   /** Sync calls answered. */
-  syncs: bigint;
+  syncs?:
+    | bigint
+    | undefined;
   /** The heads as this replica last read them. */
-  heads: Revision[];
+  heads?:
+    | Revision[]
+    | undefined;
   /** The staleness bound L. */
-  maxStaleness:
+  maxStaleness?:
     | Duration
     | undefined;
   /** The deployment. */
-  deploymentId: string;
+  deploymentId?:
+    | string
+    | undefined;
   /** The incident mode as this replica acts on it. Absent where none is running. */
-  incident:
+  incident?:
     | IncidentMode
     | undefined;
   /**
    * The sessions without a written end now, where a period was asked for. One that
    * can still be recovered has not ended.
    */
-  activeSessions: bigint;
+  activeSessions?:
+    | bigint
+    | undefined;
   /** The whole period, of all replicas. Absent where none was asked for. */
-  period:
+  period?:
     | PeriodStats
     | undefined;
   /** Each day of it, oldest first. */
-  days: PeriodStats[];
+  days?: PeriodStats[] | undefined;
 }
 
 /** The sessions of a day, or of several. */
 export interface PeriodStats {
   /** The beginning of the first day, by the store's clock. */
-  from:
+  from?:
     | Timestamp
     | undefined;
   /** Sessions created, by a login or a recovery too. */
-  created: bigint;
+  created?:
+    | bigint
+    | undefined;
   /** Creations that the limit of a subject, a device or the tenant refused. */
-  rejected: bigint;
+  rejected?:
+    | bigint
+    | undefined;
   /**
    * Sessions whose end was written, each once: those of the next three fields, and
    * those whose record was gone by then.
    */
-  ended: bigint;
+  ended?:
+    | bigint
+    | undefined;
   /** Those that were revoked. */
-  revoked: PeriodStats_Revoked[];
+  revoked?:
+    | PeriodStats_Revoked[]
+    | undefined;
   /** Those that were not used in time, and not recovered. */
-  expiredIdle: bigint;
+  expiredIdle?:
+    | bigint
+    | undefined;
   /** Those that reached their absolute deadline. */
-  expiredAbsolute: bigint;
+  expiredAbsolute?:
+    | bigint
+    | undefined;
   /**
    * The most sessions at once. Never too few: within one hour, the peaks of the
    * partitions are added although they may have been at different instants.
    */
-  peakSessions: bigint;
+  peakSessions?:
+    | bigint
+    | undefined;
   /** An estimate of the different subjects that got a session (HyperLogLog). */
-  uniqueSubjects: bigint;
+  uniqueSubjects?:
+    | bigint
+    | undefined;
   /**
    * The mean time from creation to end, without sessions that were REPLACED and so
    * go on. Absent where none ended.
    */
-  averageDuration:
+  averageDuration?:
     | Duration
     | undefined;
   /** The histogram of these times. */
-  durations: PeriodStats_Bucket[];
+  durations?:
+    | PeriodStats_Bucket[]
+    | undefined;
   /**
    * True if something of the tenant may be missing: more tenants came than have
    * statistics of their own.
    */
-  partial: boolean;
+  partial?: boolean | undefined;
 }
 
 /** The sessions that were revoked for one reason. */
 export interface PeriodStats_Revoked {
   /** The reason. */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** Their number. */
-  count: bigint;
+  count?: bigint | undefined;
 }
 
 /** The sessions that lasted longer than those of the bucket before. */
 export interface PeriodStats_Bucket {
   /** The longest of them, in whole seconds. Absent in the last bucket. */
-  upTo:
+  upTo?:
     | Duration
     | undefined;
   /** Their number. */
-  count: bigint;
+  count?: bigint | undefined;
 }
 
 /** Nothing to say. */
@@ -152,54 +194,72 @@ export interface ReapSessionsRequest {
 /** The result of a round of the reaper. */
 export interface ReapSessionsResponse {
   /** The records that were deleted while the call lasted, by any replica. */
-  removed: bigint;
+  removed?:
+    | bigint
+    | undefined;
   /** True if more was due than one round looks at. */
-  more: boolean;
+  more?: boolean | undefined;
 }
 
 /** A deployment that is tightened for a time. */
 export interface IncidentMode {
   /** The staleness bound that is granted. Zero where caches may not answer. */
-  maxStaleness:
+  maxStaleness?:
     | Duration
     | undefined;
   /** True while no cache may answer. */
-  stopCaching: boolean;
+  stopCaching?:
+    | boolean
+    | undefined;
   /** True while no session may be created. */
-  stopCreating: boolean;
+  stopCreating?:
+    | boolean
+    | undefined;
   /** The time until it ends. */
-  remaining: Duration | undefined;
+  remaining?: Duration | undefined;
 }
 
 /** The number of times that an outcome was answered. */
 export interface OutcomeCount {
   /** The outcome. */
-  outcome: ValidationOutcome;
+  outcome?:
+    | ValidationOutcome
+    | undefined;
   /** The number of answers with that outcome. */
-  count: bigint;
+  count?: bigint | undefined;
 }
 
 /** The events of the audit trail to read. */
 export interface ListAuditEventsRequest {
   /** Only of this tenant. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** Only of this subject. */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /** Only of this session. */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /** Not before this instant, by the store's clock. */
-  since:
+  since?:
     | Timestamp
     | undefined;
   /** At most 500; 0 is 50. */
-  pageSize: number;
+  pageSize?:
+    | number
+    | undefined;
   /** The `next_page_token` of the page before. */
-  pageToken: string;
+  pageToken?:
+    | string
+    | undefined;
   /**
    * Not older than this: it needs no clock that is shared with the store. Not
    * together with `since`.
    */
-  maxAge: Duration | undefined;
+  maxAge?: Duration | undefined;
 }
 
 /** A page of the audit trail. */
@@ -208,17 +268,21 @@ export interface ListAuditEventsResponse {
    * Newest first. A page looks at a bounded part of the trail: it may be short, even empty, and not
    * the last.
    */
-  events: AuditEvent[];
+  events?:
+    | AuditEvent[]
+    | undefined;
   /** Empty on the last page, and on no other. */
-  nextPageToken: string;
+  nextPageToken?: string | undefined;
 }
 
 /** One thing that somebody did or tried to do. */
 export interface AuditEvent {
   /** Identifies the event. */
-  eventId: string;
+  eventId?:
+    | string
+    | undefined;
   /** The time of the event, by the store's clock. */
-  at:
+  at?:
     | Timestamp
     | undefined;
   /**
@@ -226,29 +290,47 @@ export interface AuditEvent {
    * its store had lost in a failover. "expiry": a session expired for good, as
    * `reason_admin` says: EXPIRED_IDLE or EXPIRED_ABSOLUTE.
    */
-  method: string;
+  method?:
+    | string
+    | undefined;
   /** The calling service. */
-  caller: string;
+  caller?:
+    | string
+    | undefined;
   /** The tenant. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** The subject. */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /** The session. */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /** The reason for which a session was revoked. */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** The kind of party that had it revoked. */
-  initiatingEntity: InitiatingEntity;
+  initiatingEntity?:
+    | InitiatingEntity
+    | undefined;
   /** The sentence for the record. */
-  reasonAdmin: string;
+  reasonAdmin?:
+    | string
+    | undefined;
   /** The event's place in the revocation log, where it has one. */
-  revision:
+  revision?:
     | Revision
     | undefined;
   /** The status the call was answered with, as a gRPC code. */
-  statusCode: number;
+  statusCode?:
+    | number
+    | undefined;
   /** The service and instance that CreateSession named as the origin. */
-  origin: string;
+  origin?: string | undefined;
 }
 
 /** The page to read. */
@@ -257,75 +339,111 @@ export interface ListWatchersRequest {
    * The most watchers on the page. 0 means 4000, which is also the most: as many as
    * fit into 4 MB.
    */
-  pageSize: number;
+  pageSize?:
+    | number
+    | undefined;
   /** next_page_token of the page before; empty for the first. */
-  pageToken: string;
+  pageToken?: string | undefined;
 }
 
 /** The watchers of this replica. */
 export interface ListWatchersResponse {
   /** One for each open stream, the oldest first, and then each instance that synced lately. */
-  watchers: Watcher[];
+  watchers?:
+    | Watcher[]
+    | undefined;
   /** The token that asks for the next page; empty on the last. */
-  nextPageToken: string;
+  nextPageToken?:
+    | string
+    | undefined;
   /** The number of watchers on all pages now. */
-  totalSize: number;
+  totalSize?: number | undefined;
 }
 
 /** One subscriber. */
 export interface Watcher {
   /** The name that the client gave itself. */
-  clientName: string;
+  clientName?:
+    | string
+    | undefined;
   /** The id of the process among those of that name. */
-  instanceId: string;
+  instanceId?:
+    | string
+    | undefined;
   /** The version of its library. */
-  sdkVersion: string;
+  sdkVersion?:
+    | string
+    | undefined;
   /** The revision that it has reached in each partition. */
-  position: Revision[];
+  position?:
+    | Revision[]
+    | undefined;
   /** The number of events it is behind, over all partitions. */
-  lagEvents: bigint;
+  lagEvents?:
+    | bigint
+    | undefined;
   /** The time since its last Sync. */
-  lastSyncAge:
+  lastSyncAge?:
     | Duration
     | undefined;
   /** True if it has a stream open. */
-  streaming: boolean;
+  streaming?:
+    | boolean
+    | undefined;
   /** True if any of its call sites accepts stale answers. */
-  staleAllowed: boolean;
+  staleAllowed?:
+    | boolean
+    | undefined;
   /** The number of stale answers it has accepted. */
-  staleAccepts: bigint;
+  staleAccepts?:
+    | bigint
+    | undefined;
   /**
    * The configured caller that it is an instance of: the names above are what it says of
    * itself.
    */
-  caller: string;
+  caller?: string | undefined;
 }
 
 /** The facts known of the sessions to find. All of it must hold. */
 export interface FindSessionsRequest {
   /** Only of this tenant. Empty: of any, for a caller of every tenant. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** Only of this client. */
-  clientId: string;
+  clientId?:
+    | string
+    | undefined;
   /** Only on the device with this id. */
-  deviceId: string;
+  deviceId?:
+    | string
+    | undefined;
   /** Only on a device with this address, as the issuer wrote it. */
-  ipAddress: string;
+  ipAddress?:
+    | string
+    | undefined;
   /** Only created by this service and instance. */
-  origin: string;
+  origin?:
+    | string
+    | undefined;
   /**
    * Only in this state. UNSPECIFIED is any: ended sessions are found for as long as
    * their records are kept.
    */
-  state: SessionState;
+  state?:
+    | SessionState
+    | undefined;
   /** Only created before this instant, by the store's clock. */
-  createdBefore:
+  createdBefore?:
     | Timestamp
     | undefined;
   /** A page ends once it has as many, and may have a few more. At most 256; 0 is 50. */
-  pageSize: number;
+  pageSize?:
+    | number
+    | undefined;
   /** The `next_page_token` of the page before. */
-  pageToken: string;
+  pageToken?: string | undefined;
 }
 
 /** A page of a search. */
@@ -334,19 +452,25 @@ export interface FindSessionsResponse {
    * In no order. Whatever matches from the first page to the last is on one of them,
    * and may be on two.
    */
-  sessions: Session[];
+  sessions?:
+    | Session[]
+    | undefined;
   /**
    * Empty on the last page, and on no other: a page looks at a bounded number of
    * sessions, so it may be short, even empty.
    */
-  nextPageToken: string;
+  nextPageToken?:
+    | string
+    | undefined;
   /** The number of the 16 partitions that are not searched to their end yet. */
-  partitionsLeft: number;
+  partitionsLeft?:
+    | number
+    | undefined;
   /**
    * Those of `sessions` that are shown without their attributes, because no key of
    * this replica opens them. They can be revoked like any other.
    */
-  unreadableSessionIds: string[];
+  unreadableSessionIds?: string[] | undefined;
 }
 
 /**
@@ -358,123 +482,175 @@ export interface ReencryptSessionsRequest {
    * The `write_key` that the replica must have; otherwise INVALID_ARGUMENT. Empty:
    * it must have none, and attributes are decrypted.
    */
-  keyId: string;
+  keyId?:
+    | string
+    | undefined;
   /** The `next_page_token` of the page before. */
-  pageToken: string;
+  pageToken?: string | undefined;
 }
 
 /** The counts of one page. */
 export interface ReencryptSessionsResponse {
   /** Sessions that were written anew, live or ended, with their history. */
-  rewritten: number;
+  rewritten?:
+    | number
+    | undefined;
   /** Sessions that needed nothing. */
-  unchanged: number;
+  unchanged?:
+    | number
+    | undefined;
   /** Sessions with a version that no key of this replica opens. It stays as it was. */
-  unreadable: number;
+  unreadable?:
+    | number
+    | undefined;
   /** Sessions left as they were, because updates overtook every attempt. */
-  contended: number;
+  contended?:
+    | number
+    | undefined;
   /** Empty on the last page, and on no other. */
-  nextPageToken: string;
+  nextPageToken?:
+    | string
+    | undefined;
   /** The number of the 16 partitions that are not walked to their end yet. */
-  partitionsLeft: number;
+  partitionsLeft?: number | undefined;
 }
 
 /** The sessions to end. */
 export interface BatchRevokeSessionsRequest {
   /** At most 256. */
-  sessionIds: string[];
+  sessionIds?:
+    | string[]
+    | undefined;
   /**
    * The tenant that they must belong to: one of another is not found. Empty: any, for
    * a caller of every tenant.
    */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** The reason, which is kept with each session. */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** A sentence for the record, at most 512 bytes. */
-  reasonAdmin: string;
+  reasonAdmin?:
+    | string
+    | undefined;
   /** A sentence for the users, at most 512 bytes. */
-  reasonUser: string;
+  reasonUser?:
+    | string
+    | undefined;
   /** The stage that the revocations must reach before the call returns. */
-  propagation: Propagation;
+  propagation?:
+    | Propagation
+    | undefined;
   /** Idempotency key. */
-  requestId: string;
+  requestId?: string | undefined;
 }
 
 /** The result of ending them. */
 export interface BatchRevokeSessionsResponse {
   /** The number that this call ended. */
-  revoked: number;
+  revoked?:
+    | number
+    | undefined;
   /** The number that had been revoked before. */
-  alreadyRevoked: number;
+  alreadyRevoked?:
+    | number
+    | undefined;
   /** The number that there are no records of, or only another tenant's. */
-  notFound: number;
+  notFound?:
+    | number
+    | undefined;
   /**
    * The latest revision at which any of them ended, or caches were told to ask
    * anew about one without a record, in each partition that has some.
    */
-  revisions: Revision[];
+  revisions?:
+    | Revision[]
+    | undefined;
   /** The stage that the revocations have reached. */
-  achieved: Propagation;
+  achieved?:
+    | Propagation
+    | undefined;
   /**
    * After this long no cache can accept any of them, whatever fails.
    * Absent: nothing bounds it, because a primary of the store that was replaced may
    * go on answering.
    */
-  effectiveWithin: Duration | undefined;
+  effectiveWithin?: Duration | undefined;
 }
 
 /** The revocation of every session of every tenant. */
 export interface RevokeAllSessionsRequest {
   /** Must say "revoke all sessions". */
-  confirm: string;
+  confirm?:
+    | string
+    | undefined;
   /** The reason, which is kept with each session. */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** A sentence for the record, at most 512 bytes. */
-  reasonAdmin: string;
+  reasonAdmin?:
+    | string
+    | undefined;
   /** A sentence for the users, at most 512 bytes. */
-  reasonUser: string;
+  reasonUser?:
+    | string
+    | undefined;
   /** The stage that the revocation must reach before the call returns. */
-  propagation: Propagation;
+  propagation?:
+    | Propagation
+    | undefined;
   /** Idempotency key. */
-  requestId: string;
+  requestId?: string | undefined;
 }
 
 /** The result of ending every session. */
 export interface RevokeAllSessionsResponse {
   /** The revision of the event in each partition. */
-  revisions: Revision[];
+  revisions?:
+    | Revision[]
+    | undefined;
   /** The stage that the revocation has reached. */
-  achieved: Propagation;
+  achieved?:
+    | Propagation
+    | undefined;
   /**
    * After this long no cache can accept any session, whatever fails.
    * Absent: nothing bounds it, because a primary of the store that was replaced may
    * go on answering.
    */
-  effectiveWithin: Duration | undefined;
+  effectiveWithin?: Duration | undefined;
 }
 
 /** The incident mode to set, which tightens the deployment for a time. */
 export interface SetIncidentModeRequest {
   /** A smaller staleness bound. Absent leaves it. */
-  maxStaleness:
+  maxStaleness?:
     | Duration
     | undefined;
   /** Stop answering from caches. */
-  stopCaching: boolean;
+  stopCaching?:
+    | boolean
+    | undefined;
   /** Stop creating sessions. */
-  stopCreating: boolean;
+  stopCreating?:
+    | boolean
+    | undefined;
   /** The time that it lasts. Required; zero ends a running incident mode. */
-  lasts: Duration | undefined;
+  lasts?: Duration | undefined;
 }
 
 /** The mode as it is now. */
 export interface SetIncidentModeResponse {
   /** The time at which it ends. Absent where none is running. */
-  endsAt:
+  endsAt?:
     | Timestamp
     | undefined;
   /** After this long the mode holds in every cache. */
-  effectiveWithin: Duration | undefined;
+  effectiveWithin?: Duration | undefined;
 }
 
 function createBaseGetStatsRequest(): GetStatsRequest {
@@ -483,10 +659,10 @@ function createBaseGetStatsRequest(): GetStatsRequest {
 
 export const GetStatsRequest: MessageFns<GetStatsRequest> = {
   encode(message: GetStatsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.days !== 0) {
+    if (message.days !== undefined && message.days !== 0) {
       writer.uint32(8).uint32(message.days);
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(18).string(message.tenantId);
     }
     return writer;
@@ -566,52 +742,56 @@ function createBaseGetStatsResponse(): GetStatsResponse {
 
 export const GetStatsResponse: MessageFns<GetStatsResponse> = {
   encode(message: GetStatsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.serverVersion !== "") {
+    if (message.serverVersion !== undefined && message.serverVersion !== "") {
       writer.uint32(10).string(message.serverVersion);
     }
-    if (message.store !== "") {
+    if (message.store !== undefined && message.store !== "") {
       writer.uint32(18).string(message.store);
     }
     if (message.uptime !== undefined) {
       Duration.encode(message.uptime, writer.uint32(26).fork()).join();
     }
-    for (const v of message.outcomes) {
-      OutcomeCount.encode(v!, writer.uint32(34).fork()).join();
+    if (message.outcomes !== undefined && message.outcomes.length !== 0) {
+      for (const v of message.outcomes) {
+        OutcomeCount.encode(v!, writer.uint32(34).fork()).join();
+      }
     }
-    if (message.sessionsCreated !== 0n) {
+    if (message.sessionsCreated !== undefined && message.sessionsCreated !== 0n) {
       if (BigInt.asUintN(64, message.sessionsCreated) !== message.sessionsCreated) {
         throw new globalThis.Error("value provided for field message.sessionsCreated of type uint64 too large");
       }
       writer.uint32(40).uint64(message.sessionsCreated);
     }
-    if (message.eventsAppended !== 0n) {
+    if (message.eventsAppended !== undefined && message.eventsAppended !== 0n) {
       if (BigInt.asUintN(64, message.eventsAppended) !== message.eventsAppended) {
         throw new globalThis.Error("value provided for field message.eventsAppended of type uint64 too large");
       }
       writer.uint32(48).uint64(message.eventsAppended);
     }
-    if (message.watchers !== 0) {
+    if (message.watchers !== undefined && message.watchers !== 0) {
       writer.uint32(56).uint32(message.watchers);
     }
-    if (message.syncs !== 0n) {
+    if (message.syncs !== undefined && message.syncs !== 0n) {
       if (BigInt.asUintN(64, message.syncs) !== message.syncs) {
         throw new globalThis.Error("value provided for field message.syncs of type uint64 too large");
       }
       writer.uint32(64).uint64(message.syncs);
     }
-    for (const v of message.heads) {
-      Revision.encode(v!, writer.uint32(74).fork()).join();
+    if (message.heads !== undefined && message.heads.length !== 0) {
+      for (const v of message.heads) {
+        Revision.encode(v!, writer.uint32(74).fork()).join();
+      }
     }
     if (message.maxStaleness !== undefined) {
       Duration.encode(message.maxStaleness, writer.uint32(82).fork()).join();
     }
-    if (message.deploymentId !== "") {
+    if (message.deploymentId !== undefined && message.deploymentId !== "") {
       writer.uint32(90).string(message.deploymentId);
     }
     if (message.incident !== undefined) {
       IncidentMode.encode(message.incident, writer.uint32(98).fork()).join();
     }
-    if (message.activeSessions !== 0n) {
+    if (message.activeSessions !== undefined && message.activeSessions !== 0n) {
       if (BigInt.asUintN(64, message.activeSessions) !== message.activeSessions) {
         throw new globalThis.Error("value provided for field message.activeSessions of type uint64 too large");
       }
@@ -620,8 +800,10 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
     if (message.period !== undefined) {
       PeriodStats.encode(message.period, writer.uint32(114).fork()).join();
     }
-    for (const v of message.days) {
-      PeriodStats.encode(v!, writer.uint32(122).fork()).join();
+    if (message.days !== undefined && message.days.length !== 0) {
+      for (const v of message.days) {
+        PeriodStats.encode(v!, writer.uint32(122).fork()).join();
+      }
     }
     return writer;
   },
@@ -668,7 +850,10 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
               break;
             }
 
-            message.outcomes.push(OutcomeCount.decode(reader, reader.uint32()));
+            const el = OutcomeCount.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.outcomes!.push(el);
+            }
             continue;
           }
           case 5: {
@@ -708,7 +893,10 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
               break;
             }
 
-            message.heads.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.heads!.push(el);
+            }
             continue;
           }
           case 10: {
@@ -756,7 +944,10 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
               break;
             }
 
-            message.days.push(PeriodStats.decode(reader, reader.uint32()));
+            const el = PeriodStats.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.days!.push(el);
+            }
             continue;
           }
         }
@@ -831,46 +1022,48 @@ export const PeriodStats: MessageFns<PeriodStats> = {
     if (message.from !== undefined) {
       Timestamp.encode(message.from, writer.uint32(10).fork()).join();
     }
-    if (message.created !== 0n) {
+    if (message.created !== undefined && message.created !== 0n) {
       if (BigInt.asUintN(64, message.created) !== message.created) {
         throw new globalThis.Error("value provided for field message.created of type uint64 too large");
       }
       writer.uint32(16).uint64(message.created);
     }
-    if (message.rejected !== 0n) {
+    if (message.rejected !== undefined && message.rejected !== 0n) {
       if (BigInt.asUintN(64, message.rejected) !== message.rejected) {
         throw new globalThis.Error("value provided for field message.rejected of type uint64 too large");
       }
       writer.uint32(24).uint64(message.rejected);
     }
-    if (message.ended !== 0n) {
+    if (message.ended !== undefined && message.ended !== 0n) {
       if (BigInt.asUintN(64, message.ended) !== message.ended) {
         throw new globalThis.Error("value provided for field message.ended of type uint64 too large");
       }
       writer.uint32(32).uint64(message.ended);
     }
-    for (const v of message.revoked) {
-      PeriodStats_Revoked.encode(v!, writer.uint32(42).fork()).join();
+    if (message.revoked !== undefined && message.revoked.length !== 0) {
+      for (const v of message.revoked) {
+        PeriodStats_Revoked.encode(v!, writer.uint32(42).fork()).join();
+      }
     }
-    if (message.expiredIdle !== 0n) {
+    if (message.expiredIdle !== undefined && message.expiredIdle !== 0n) {
       if (BigInt.asUintN(64, message.expiredIdle) !== message.expiredIdle) {
         throw new globalThis.Error("value provided for field message.expiredIdle of type uint64 too large");
       }
       writer.uint32(48).uint64(message.expiredIdle);
     }
-    if (message.expiredAbsolute !== 0n) {
+    if (message.expiredAbsolute !== undefined && message.expiredAbsolute !== 0n) {
       if (BigInt.asUintN(64, message.expiredAbsolute) !== message.expiredAbsolute) {
         throw new globalThis.Error("value provided for field message.expiredAbsolute of type uint64 too large");
       }
       writer.uint32(56).uint64(message.expiredAbsolute);
     }
-    if (message.peakSessions !== 0n) {
+    if (message.peakSessions !== undefined && message.peakSessions !== 0n) {
       if (BigInt.asUintN(64, message.peakSessions) !== message.peakSessions) {
         throw new globalThis.Error("value provided for field message.peakSessions of type uint64 too large");
       }
       writer.uint32(64).uint64(message.peakSessions);
     }
-    if (message.uniqueSubjects !== 0n) {
+    if (message.uniqueSubjects !== undefined && message.uniqueSubjects !== 0n) {
       if (BigInt.asUintN(64, message.uniqueSubjects) !== message.uniqueSubjects) {
         throw new globalThis.Error("value provided for field message.uniqueSubjects of type uint64 too large");
       }
@@ -879,10 +1072,12 @@ export const PeriodStats: MessageFns<PeriodStats> = {
     if (message.averageDuration !== undefined) {
       Duration.encode(message.averageDuration, writer.uint32(82).fork()).join();
     }
-    for (const v of message.durations) {
-      PeriodStats_Bucket.encode(v!, writer.uint32(90).fork()).join();
+    if (message.durations !== undefined && message.durations.length !== 0) {
+      for (const v of message.durations) {
+        PeriodStats_Bucket.encode(v!, writer.uint32(90).fork()).join();
+      }
     }
-    if (message.partial !== false) {
+    if (message.partial !== undefined && message.partial !== false) {
       writer.uint32(96).bool(message.partial);
     }
     return writer;
@@ -938,7 +1133,10 @@ export const PeriodStats: MessageFns<PeriodStats> = {
               break;
             }
 
-            message.revoked.push(PeriodStats_Revoked.decode(reader, reader.uint32()));
+            const el = PeriodStats_Revoked.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.revoked!.push(el);
+            }
             continue;
           }
           case 6: {
@@ -986,7 +1184,10 @@ export const PeriodStats: MessageFns<PeriodStats> = {
               break;
             }
 
-            message.durations.push(PeriodStats_Bucket.decode(reader, reader.uint32()));
+            const el = PeriodStats_Bucket.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.durations!.push(el);
+            }
             continue;
           }
           case 12: {
@@ -1046,10 +1247,10 @@ function createBasePeriodStats_Revoked(): PeriodStats_Revoked {
 
 export const PeriodStats_Revoked: MessageFns<PeriodStats_Revoked> = {
   encode(message: PeriodStats_Revoked, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(8).int32(message.reason);
     }
-    if (message.count !== 0n) {
+    if (message.count !== undefined && message.count !== 0n) {
       if (BigInt.asUintN(64, message.count) !== message.count) {
         throw new globalThis.Error("value provided for field message.count of type uint64 too large");
       }
@@ -1119,7 +1320,7 @@ export const PeriodStats_Bucket: MessageFns<PeriodStats_Bucket> = {
     if (message.upTo !== undefined) {
       Duration.encode(message.upTo, writer.uint32(10).fork()).join();
     }
-    if (message.count !== 0n) {
+    if (message.count !== undefined && message.count !== 0n) {
       if (BigInt.asUintN(64, message.count) !== message.count) {
         throw new globalThis.Error("value provided for field message.count of type uint64 too large");
       }
@@ -1229,13 +1430,13 @@ function createBaseReapSessionsResponse(): ReapSessionsResponse {
 
 export const ReapSessionsResponse: MessageFns<ReapSessionsResponse> = {
   encode(message: ReapSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.removed !== 0n) {
+    if (message.removed !== undefined && message.removed !== 0n) {
       if (BigInt.asUintN(64, message.removed) !== message.removed) {
         throw new globalThis.Error("value provided for field message.removed of type uint64 too large");
       }
       writer.uint32(8).uint64(message.removed);
     }
-    if (message.more !== false) {
+    if (message.more !== undefined && message.more !== false) {
       writer.uint32(16).bool(message.more);
     }
     return writer;
@@ -1302,10 +1503,10 @@ export const IncidentMode: MessageFns<IncidentMode> = {
     if (message.maxStaleness !== undefined) {
       Duration.encode(message.maxStaleness, writer.uint32(10).fork()).join();
     }
-    if (message.stopCaching !== false) {
+    if (message.stopCaching !== undefined && message.stopCaching !== false) {
       writer.uint32(16).bool(message.stopCaching);
     }
-    if (message.stopCreating !== false) {
+    if (message.stopCreating !== undefined && message.stopCreating !== false) {
       writer.uint32(24).bool(message.stopCreating);
     }
     if (message.remaining !== undefined) {
@@ -1394,10 +1595,10 @@ function createBaseOutcomeCount(): OutcomeCount {
 
 export const OutcomeCount: MessageFns<OutcomeCount> = {
   encode(message: OutcomeCount, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.outcome !== 0) {
+    if (message.outcome !== undefined && message.outcome !== 0) {
       writer.uint32(8).int32(message.outcome);
     }
-    if (message.count !== 0n) {
+    if (message.count !== undefined && message.count !== 0n) {
       if (BigInt.asUintN(64, message.count) !== message.count) {
         throw new globalThis.Error("value provided for field message.count of type uint64 too large");
       }
@@ -1464,22 +1665,22 @@ function createBaseListAuditEventsRequest(): ListAuditEventsRequest {
 
 export const ListAuditEventsRequest: MessageFns<ListAuditEventsRequest> = {
   encode(message: ListAuditEventsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(18).string(message.subject);
     }
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(26).string(message.sessionId);
     }
     if (message.since !== undefined) {
       Timestamp.encode(message.since, writer.uint32(34).fork()).join();
     }
-    if (message.pageSize !== 0) {
+    if (message.pageSize !== undefined && message.pageSize !== 0) {
       writer.uint32(40).uint32(message.pageSize);
     }
-    if (message.pageToken !== "") {
+    if (message.pageToken !== undefined && message.pageToken !== "") {
       writer.uint32(50).string(message.pageToken);
     }
     if (message.maxAge !== undefined) {
@@ -1595,10 +1796,12 @@ function createBaseListAuditEventsResponse(): ListAuditEventsResponse {
 
 export const ListAuditEventsResponse: MessageFns<ListAuditEventsResponse> = {
   encode(message: ListAuditEventsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.events) {
-      AuditEvent.encode(v!, writer.uint32(10).fork()).join();
+    if (message.events !== undefined && message.events.length !== 0) {
+      for (const v of message.events) {
+        AuditEvent.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    if (message.nextPageToken !== "") {
+    if (message.nextPageToken !== undefined && message.nextPageToken !== "") {
       writer.uint32(18).string(message.nextPageToken);
     }
     return writer;
@@ -1622,7 +1825,10 @@ export const ListAuditEventsResponse: MessageFns<ListAuditEventsResponse> = {
               break;
             }
 
-            message.events.push(AuditEvent.decode(reader, reader.uint32()));
+            const el = AuditEvent.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.events!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -1676,43 +1882,43 @@ function createBaseAuditEvent(): AuditEvent {
 
 export const AuditEvent: MessageFns<AuditEvent> = {
   encode(message: AuditEvent, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.eventId !== "") {
+    if (message.eventId !== undefined && message.eventId !== "") {
       writer.uint32(10).string(message.eventId);
     }
     if (message.at !== undefined) {
       Timestamp.encode(message.at, writer.uint32(18).fork()).join();
     }
-    if (message.method !== "") {
+    if (message.method !== undefined && message.method !== "") {
       writer.uint32(26).string(message.method);
     }
-    if (message.caller !== "") {
+    if (message.caller !== undefined && message.caller !== "") {
       writer.uint32(34).string(message.caller);
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(42).string(message.tenantId);
     }
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(50).string(message.subject);
     }
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(58).string(message.sessionId);
     }
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(64).int32(message.reason);
     }
-    if (message.initiatingEntity !== 0) {
+    if (message.initiatingEntity !== undefined && message.initiatingEntity !== 0) {
       writer.uint32(72).int32(message.initiatingEntity);
     }
-    if (message.reasonAdmin !== "") {
+    if (message.reasonAdmin !== undefined && message.reasonAdmin !== "") {
       writer.uint32(82).string(message.reasonAdmin);
     }
     if (message.revision !== undefined) {
       Revision.encode(message.revision, writer.uint32(90).fork()).join();
     }
-    if (message.statusCode !== 0) {
+    if (message.statusCode !== undefined && message.statusCode !== 0) {
       writer.uint32(96).uint32(message.statusCode);
     }
-    if (message.origin !== "") {
+    if (message.origin !== undefined && message.origin !== "") {
       writer.uint32(106).string(message.origin);
     }
     return writer;
@@ -1877,10 +2083,10 @@ function createBaseListWatchersRequest(): ListWatchersRequest {
 
 export const ListWatchersRequest: MessageFns<ListWatchersRequest> = {
   encode(message: ListWatchersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.pageSize !== 0) {
+    if (message.pageSize !== undefined && message.pageSize !== 0) {
       writer.uint32(8).uint32(message.pageSize);
     }
-    if (message.pageToken !== "") {
+    if (message.pageToken !== undefined && message.pageToken !== "") {
       writer.uint32(18).string(message.pageToken);
     }
     return writer;
@@ -1944,13 +2150,15 @@ function createBaseListWatchersResponse(): ListWatchersResponse {
 
 export const ListWatchersResponse: MessageFns<ListWatchersResponse> = {
   encode(message: ListWatchersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.watchers) {
-      Watcher.encode(v!, writer.uint32(10).fork()).join();
+    if (message.watchers !== undefined && message.watchers.length !== 0) {
+      for (const v of message.watchers) {
+        Watcher.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    if (message.nextPageToken !== "") {
+    if (message.nextPageToken !== undefined && message.nextPageToken !== "") {
       writer.uint32(18).string(message.nextPageToken);
     }
-    if (message.totalSize !== 0) {
+    if (message.totalSize !== undefined && message.totalSize !== 0) {
       writer.uint32(24).uint32(message.totalSize);
     }
     return writer;
@@ -1974,7 +2182,10 @@ export const ListWatchersResponse: MessageFns<ListWatchersResponse> = {
               break;
             }
 
-            message.watchers.push(Watcher.decode(reader, reader.uint32()));
+            const el = Watcher.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.watchers!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -2034,19 +2245,21 @@ function createBaseWatcher(): Watcher {
 
 export const Watcher: MessageFns<Watcher> = {
   encode(message: Watcher, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.clientName !== "") {
+    if (message.clientName !== undefined && message.clientName !== "") {
       writer.uint32(10).string(message.clientName);
     }
-    if (message.instanceId !== "") {
+    if (message.instanceId !== undefined && message.instanceId !== "") {
       writer.uint32(18).string(message.instanceId);
     }
-    if (message.sdkVersion !== "") {
+    if (message.sdkVersion !== undefined && message.sdkVersion !== "") {
       writer.uint32(26).string(message.sdkVersion);
     }
-    for (const v of message.position) {
-      Revision.encode(v!, writer.uint32(34).fork()).join();
+    if (message.position !== undefined && message.position.length !== 0) {
+      for (const v of message.position) {
+        Revision.encode(v!, writer.uint32(34).fork()).join();
+      }
     }
-    if (message.lagEvents !== 0n) {
+    if (message.lagEvents !== undefined && message.lagEvents !== 0n) {
       if (BigInt.asUintN(64, message.lagEvents) !== message.lagEvents) {
         throw new globalThis.Error("value provided for field message.lagEvents of type uint64 too large");
       }
@@ -2055,19 +2268,19 @@ export const Watcher: MessageFns<Watcher> = {
     if (message.lastSyncAge !== undefined) {
       Duration.encode(message.lastSyncAge, writer.uint32(50).fork()).join();
     }
-    if (message.streaming !== false) {
+    if (message.streaming !== undefined && message.streaming !== false) {
       writer.uint32(56).bool(message.streaming);
     }
-    if (message.staleAllowed !== false) {
+    if (message.staleAllowed !== undefined && message.staleAllowed !== false) {
       writer.uint32(64).bool(message.staleAllowed);
     }
-    if (message.staleAccepts !== 0n) {
+    if (message.staleAccepts !== undefined && message.staleAccepts !== 0n) {
       if (BigInt.asUintN(64, message.staleAccepts) !== message.staleAccepts) {
         throw new globalThis.Error("value provided for field message.staleAccepts of type uint64 too large");
       }
       writer.uint32(72).uint64(message.staleAccepts);
     }
-    if (message.caller !== "") {
+    if (message.caller !== undefined && message.caller !== "") {
       writer.uint32(82).string(message.caller);
     }
     return writer;
@@ -2115,7 +2328,10 @@ export const Watcher: MessageFns<Watcher> = {
               break;
             }
 
-            message.position.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.position!.push(el);
+            }
             continue;
           }
           case 5: {
@@ -2217,31 +2433,31 @@ function createBaseFindSessionsRequest(): FindSessionsRequest {
 
 export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
   encode(message: FindSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.clientId !== "") {
+    if (message.clientId !== undefined && message.clientId !== "") {
       writer.uint32(18).string(message.clientId);
     }
-    if (message.deviceId !== "") {
+    if (message.deviceId !== undefined && message.deviceId !== "") {
       writer.uint32(26).string(message.deviceId);
     }
-    if (message.ipAddress !== "") {
+    if (message.ipAddress !== undefined && message.ipAddress !== "") {
       writer.uint32(34).string(message.ipAddress);
     }
-    if (message.origin !== "") {
+    if (message.origin !== undefined && message.origin !== "") {
       writer.uint32(42).string(message.origin);
     }
-    if (message.state !== 0) {
+    if (message.state !== undefined && message.state !== 0) {
       writer.uint32(48).int32(message.state);
     }
     if (message.createdBefore !== undefined) {
       Timestamp.encode(message.createdBefore, writer.uint32(58).fork()).join();
     }
-    if (message.pageSize !== 0) {
+    if (message.pageSize !== undefined && message.pageSize !== 0) {
       writer.uint32(64).uint32(message.pageSize);
     }
-    if (message.pageToken !== "") {
+    if (message.pageToken !== undefined && message.pageToken !== "") {
       writer.uint32(74).string(message.pageToken);
     }
     return writer;
@@ -2370,17 +2586,21 @@ function createBaseFindSessionsResponse(): FindSessionsResponse {
 
 export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
   encode(message: FindSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.sessions) {
-      Session.encode(v!, writer.uint32(10).fork()).join();
+    if (message.sessions !== undefined && message.sessions.length !== 0) {
+      for (const v of message.sessions) {
+        Session.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    if (message.nextPageToken !== "") {
+    if (message.nextPageToken !== undefined && message.nextPageToken !== "") {
       writer.uint32(18).string(message.nextPageToken);
     }
-    if (message.partitionsLeft !== 0) {
+    if (message.partitionsLeft !== undefined && message.partitionsLeft !== 0) {
       writer.uint32(24).uint32(message.partitionsLeft);
     }
-    for (const v of message.unreadableSessionIds) {
-      writer.uint32(34).string(v!);
+    if (message.unreadableSessionIds !== undefined && message.unreadableSessionIds.length !== 0) {
+      for (const v of message.unreadableSessionIds) {
+        writer.uint32(34).string(v!);
+      }
     }
     return writer;
   },
@@ -2403,7 +2623,10 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
               break;
             }
 
-            message.sessions.push(Session.decode(reader, reader.uint32()));
+            const el = Session.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.sessions!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -2427,7 +2650,10 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
               break;
             }
 
-            message.unreadableSessionIds.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.unreadableSessionIds!.push(el);
+            }
             continue;
           }
         }
@@ -2461,10 +2687,10 @@ function createBaseReencryptSessionsRequest(): ReencryptSessionsRequest {
 
 export const ReencryptSessionsRequest: MessageFns<ReencryptSessionsRequest> = {
   encode(message: ReencryptSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.keyId !== "") {
+    if (message.keyId !== undefined && message.keyId !== "") {
       writer.uint32(10).string(message.keyId);
     }
-    if (message.pageToken !== "") {
+    if (message.pageToken !== undefined && message.pageToken !== "") {
       writer.uint32(18).string(message.pageToken);
     }
     return writer;
@@ -2528,22 +2754,22 @@ function createBaseReencryptSessionsResponse(): ReencryptSessionsResponse {
 
 export const ReencryptSessionsResponse: MessageFns<ReencryptSessionsResponse> = {
   encode(message: ReencryptSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.rewritten !== 0) {
+    if (message.rewritten !== undefined && message.rewritten !== 0) {
       writer.uint32(8).uint32(message.rewritten);
     }
-    if (message.unchanged !== 0) {
+    if (message.unchanged !== undefined && message.unchanged !== 0) {
       writer.uint32(16).uint32(message.unchanged);
     }
-    if (message.unreadable !== 0) {
+    if (message.unreadable !== undefined && message.unreadable !== 0) {
       writer.uint32(24).uint32(message.unreadable);
     }
-    if (message.contended !== 0) {
+    if (message.contended !== undefined && message.contended !== 0) {
       writer.uint32(32).uint32(message.contended);
     }
-    if (message.nextPageToken !== "") {
+    if (message.nextPageToken !== undefined && message.nextPageToken !== "") {
       writer.uint32(42).string(message.nextPageToken);
     }
-    if (message.partitionsLeft !== 0) {
+    if (message.partitionsLeft !== undefined && message.partitionsLeft !== 0) {
       writer.uint32(48).uint32(message.partitionsLeft);
     }
     return writer;
@@ -2643,25 +2869,27 @@ function createBaseBatchRevokeSessionsRequest(): BatchRevokeSessionsRequest {
 
 export const BatchRevokeSessionsRequest: MessageFns<BatchRevokeSessionsRequest> = {
   encode(message: BatchRevokeSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.sessionIds) {
-      writer.uint32(10).string(v!);
+    if (message.sessionIds !== undefined && message.sessionIds.length !== 0) {
+      for (const v of message.sessionIds) {
+        writer.uint32(10).string(v!);
+      }
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(18).string(message.tenantId);
     }
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(24).int32(message.reason);
     }
-    if (message.reasonAdmin !== "") {
+    if (message.reasonAdmin !== undefined && message.reasonAdmin !== "") {
       writer.uint32(34).string(message.reasonAdmin);
     }
-    if (message.reasonUser !== "") {
+    if (message.reasonUser !== undefined && message.reasonUser !== "") {
       writer.uint32(42).string(message.reasonUser);
     }
-    if (message.propagation !== 0) {
+    if (message.propagation !== undefined && message.propagation !== 0) {
       writer.uint32(48).int32(message.propagation);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(58).string(message.requestId);
     }
     return writer;
@@ -2685,7 +2913,10 @@ export const BatchRevokeSessionsRequest: MessageFns<BatchRevokeSessionsRequest> 
               break;
             }
 
-            message.sessionIds.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.sessionIds!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -2770,19 +3001,21 @@ function createBaseBatchRevokeSessionsResponse(): BatchRevokeSessionsResponse {
 
 export const BatchRevokeSessionsResponse: MessageFns<BatchRevokeSessionsResponse> = {
   encode(message: BatchRevokeSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.revoked !== 0) {
+    if (message.revoked !== undefined && message.revoked !== 0) {
       writer.uint32(8).uint32(message.revoked);
     }
-    if (message.alreadyRevoked !== 0) {
+    if (message.alreadyRevoked !== undefined && message.alreadyRevoked !== 0) {
       writer.uint32(16).uint32(message.alreadyRevoked);
     }
-    if (message.notFound !== 0) {
+    if (message.notFound !== undefined && message.notFound !== 0) {
       writer.uint32(24).uint32(message.notFound);
     }
-    for (const v of message.revisions) {
-      Revision.encode(v!, writer.uint32(34).fork()).join();
+    if (message.revisions !== undefined && message.revisions.length !== 0) {
+      for (const v of message.revisions) {
+        Revision.encode(v!, writer.uint32(34).fork()).join();
+      }
     }
-    if (message.achieved !== 0) {
+    if (message.achieved !== undefined && message.achieved !== 0) {
       writer.uint32(40).int32(message.achieved);
     }
     if (message.effectiveWithin !== undefined) {
@@ -2833,7 +3066,10 @@ export const BatchRevokeSessionsResponse: MessageFns<BatchRevokeSessionsResponse
               break;
             }
 
-            message.revisions.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.revisions!.push(el);
+            }
             continue;
           }
           case 5: {
@@ -2887,22 +3123,22 @@ function createBaseRevokeAllSessionsRequest(): RevokeAllSessionsRequest {
 
 export const RevokeAllSessionsRequest: MessageFns<RevokeAllSessionsRequest> = {
   encode(message: RevokeAllSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.confirm !== "") {
+    if (message.confirm !== undefined && message.confirm !== "") {
       writer.uint32(10).string(message.confirm);
     }
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(16).int32(message.reason);
     }
-    if (message.reasonAdmin !== "") {
+    if (message.reasonAdmin !== undefined && message.reasonAdmin !== "") {
       writer.uint32(26).string(message.reasonAdmin);
     }
-    if (message.reasonUser !== "") {
+    if (message.reasonUser !== undefined && message.reasonUser !== "") {
       writer.uint32(34).string(message.reasonUser);
     }
-    if (message.propagation !== 0) {
+    if (message.propagation !== undefined && message.propagation !== 0) {
       writer.uint32(40).int32(message.propagation);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(50).string(message.requestId);
     }
     return writer;
@@ -3002,10 +3238,12 @@ function createBaseRevokeAllSessionsResponse(): RevokeAllSessionsResponse {
 
 export const RevokeAllSessionsResponse: MessageFns<RevokeAllSessionsResponse> = {
   encode(message: RevokeAllSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.revisions) {
-      Revision.encode(v!, writer.uint32(10).fork()).join();
+    if (message.revisions !== undefined && message.revisions.length !== 0) {
+      for (const v of message.revisions) {
+        Revision.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    if (message.achieved !== 0) {
+    if (message.achieved !== undefined && message.achieved !== 0) {
       writer.uint32(16).int32(message.achieved);
     }
     if (message.effectiveWithin !== undefined) {
@@ -3032,7 +3270,10 @@ export const RevokeAllSessionsResponse: MessageFns<RevokeAllSessionsResponse> = 
               break;
             }
 
-            message.revisions.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.revisions!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -3086,10 +3327,10 @@ export const SetIncidentModeRequest: MessageFns<SetIncidentModeRequest> = {
     if (message.maxStaleness !== undefined) {
       Duration.encode(message.maxStaleness, writer.uint32(10).fork()).join();
     }
-    if (message.stopCaching !== false) {
+    if (message.stopCaching !== undefined && message.stopCaching !== false) {
       writer.uint32(16).bool(message.stopCaching);
     }
-    if (message.stopCreating !== false) {
+    if (message.stopCreating !== undefined && message.stopCreating !== false) {
       writer.uint32(24).bool(message.stopCreating);
     }
     if (message.lasts !== undefined) {

@@ -18,17 +18,21 @@ export interface Revision {
    * The partition, 0 to 15. It is also written in the first two characters of
    * every session id.
    */
-  partition: number;
+  partition?:
+    | number
+    | undefined;
   /**
    * The number of the partition's history. It grows whenever Redis restarted,
    * failed over or was restored, because an acknowledged write may then be gone.
    */
-  generation: bigint;
+  generation?:
+    | bigint
+    | undefined;
   /**
    * The number of events that the generation had when this revision was made.
    * 0 is the state before its first event.
    */
-  sequence: bigint;
+  sequence?: bigint | undefined;
 }
 
 /**
@@ -38,14 +42,14 @@ export interface Revision {
  */
 export interface Range {
   /** The stretch starts right after this revision. */
-  fromExclusive:
+  fromExclusive?:
     | Revision
     | undefined;
   /**
    * The last revision of the stretch. Equal to `from_exclusive` where nothing
    * happened.
    */
-  through: Revision | undefined;
+  through?: Revision | undefined;
 }
 
 function createBaseRevision(): Revision {
@@ -54,16 +58,16 @@ function createBaseRevision(): Revision {
 
 export const Revision: MessageFns<Revision> = {
   encode(message: Revision, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.partition !== 0) {
+    if (message.partition !== undefined && message.partition !== 0) {
       writer.uint32(8).uint32(message.partition);
     }
-    if (message.generation !== 0n) {
+    if (message.generation !== undefined && message.generation !== 0n) {
       if (BigInt.asUintN(64, message.generation) !== message.generation) {
         throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
       }
       writer.uint32(16).uint64(message.generation);
     }
-    if (message.sequence !== 0n) {
+    if (message.sequence !== undefined && message.sequence !== 0n) {
       if (BigInt.asUintN(64, message.sequence) !== message.sequence) {
         throw new globalThis.Error("value provided for field message.sequence of type uint64 too large");
       }

@@ -69,29 +69,39 @@ export interface WatchRevocationsRequest {
    * Where the log no longer reaches back that far the stream says Reset and
    * goes on; the client raises its floor.
    */
-  position: Revision[];
+  position?:
+    | Revision[]
+    | undefined;
   /**
    * Only events of these tenants; none means all the caller may see. Events
    * that are left out are still covered by their ranges.
    */
-  tenantIds: string[];
+  tenantIds?:
+    | string[]
+    | undefined;
   /**
    * The deployment the position comes from, as Opened told. Required with a
    * position.
    */
-  deploymentId: string;
+  deploymentId?:
+    | string
+    | undefined;
   /** The name of the client, for operators, at most 128 bytes. */
-  clientName: string;
+  clientName?:
+    | string
+    | undefined;
   /** The id of the process among those of that name, at most 128 bytes. */
-  instanceId: string;
+  instanceId?:
+    | string
+    | undefined;
   /** The version of the client library, at most 64 bytes. */
-  sdkVersion: string;
+  sdkVersion?: string | undefined;
 }
 
 /** One message of the stream. */
 export interface WatchRevocationsResponse {
   /** The one thing that the message says. */
-  body:
+  body?:
     | //
     /** The stream is open. Always the first message. */
     { $case: "opened"; value: Opened }
@@ -117,15 +127,19 @@ export interface Opened {
    * request starts there, unless a Reset follows; one that is missing has fallen
    * behind and joins later.
    */
-  position: Revision[];
+  position?:
+    | Revision[]
+    | undefined;
   /** The deployment that answers. */
-  deploymentId: string;
+  deploymentId?:
+    | string
+    | undefined;
   /** The staleness bound L. */
-  maxStaleness:
+  maxStaleness?:
     | Duration
     | undefined;
   /** The tenants whose events this stream brings, as long as it lasts. */
-  coverage: Coverage | undefined;
+  coverage?: Coverage | undefined;
 }
 
 /**
@@ -134,20 +148,24 @@ export interface Opened {
  */
 export interface Coverage {
   /** True if nothing is left out. */
-  everyTenant: boolean;
+  everyTenant?:
+    | boolean
+    | undefined;
   /** Otherwise the tenants, each once. */
-  tenantIds: string[];
+  tenantIds?: string[] | undefined;
 }
 
 /** Events in the order of the log. */
 export interface RevocationBatch {
   /** The stretches of the log that this message covers. */
-  ranges: Range[];
+  ranges?:
+    | Range[]
+    | undefined;
   /**
    * The events in them that the watcher may see. All events of one revision are
    * in one message.
    */
-  events: RevocationEvent[];
+  events?: RevocationEvent[] | undefined;
 }
 
 /**
@@ -156,7 +174,7 @@ export interface RevocationBatch {
  */
 export interface Progress {
   /** The stretches of the log that this message covers. */
-  ranges: Range[];
+  ranges?: Range[] | undefined;
 }
 
 /**
@@ -165,31 +183,39 @@ export interface Progress {
  */
 export interface Reset {
   /** The revision at which each partition goes on. */
-  at: Revision[];
+  at?:
+    | Revision[]
+    | undefined;
   /** The reason for which the position could not be resumed. */
-  reason: ResetReason;
+  reason?: ResetReason | undefined;
 }
 
 /** The replica will end the stream soon. */
 export interface Goaway {
   /** Reconnect at a random moment within this time. */
-  reconnectWithin: Duration | undefined;
+  reconnectWithin?: Duration | undefined;
 }
 
 /** One event of the log. */
 export interface RevocationEvent {
   /** Its place in the log. */
-  revision:
+  revision?:
     | Revision
     | undefined;
   /** Identifies the event over restarts of the log's history. */
-  eventId: string;
+  eventId?:
+    | string
+    | undefined;
   /** The kind of the event. */
-  kind: RevocationEventKind;
+  kind?:
+    | RevocationEventKind
+    | undefined;
   /** The trigger of the rotation, in a CHANGED event of a rotation. */
-  trigger: RotationTrigger;
+  trigger?:
+    | RotationTrigger
+    | undefined;
   /** The session, or the sessions, that the event is about. */
-  target:
+  target?:
     | //
     /** One session. */
     { $case: "session"; value: SessionTarget }
@@ -214,35 +240,45 @@ export interface RevocationEvent {
    * The tenant it happened in. Empty for AllTarget, and for a session without a
    * record that a caller of every tenant revoked without naming one.
    */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** The reason for the revocation. */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** The kind of party that had it done. */
-  initiatingEntity: InitiatingEntity;
+  initiatingEntity?:
+    | InitiatingEntity
+    | undefined;
   /** The time of the revocation, for information only: no decision rests on it. */
-  revokedAt: Timestamp | undefined;
+  revokedAt?: Timestamp | undefined;
 }
 
 /** One session. */
 export interface SessionTarget {
   /** The session. */
-  sessionId: string;
+  sessionId?: string | undefined;
 }
 
 /** The sessions of a subject. */
 export interface SubjectTarget {
   /** The subject. */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /** Sessions that live on. */
-  except: string[];
+  except?: string[] | undefined;
 }
 
 /** The sessions of a tenant. */
 export interface TenantTarget {
   /** Only those of this client. */
-  clientId: string;
+  clientId?:
+    | string
+    | undefined;
   /** Only those created before this instant, by the store's clock. */
-  createdBefore: Timestamp | undefined;
+  createdBefore?: Timestamp | undefined;
 }
 
 /** All sessions. */
@@ -252,50 +288,74 @@ export interface AllTarget {
 /** The position that the caller has reached. */
 export interface SyncRevocationsRequest {
   /** The events after these revisions are wanted, at most one for a partition. */
-  position: Revision[];
+  position?:
+    | Revision[]
+    | undefined;
   /** Only events of these tenants; none means all the caller may see. */
-  tenantIds: string[];
+  tenantIds?:
+    | string[]
+    | undefined;
   /** The deployment the position comes from. Required with a position. */
-  deploymentId: string;
+  deploymentId?:
+    | string
+    | undefined;
   /** The name of the client, for operators, at most 128 bytes. */
-  clientName: string;
+  clientName?:
+    | string
+    | undefined;
   /** The id of the process among those of that name, at most 128 bytes. */
-  instanceId: string;
+  instanceId?:
+    | string
+    | undefined;
   /** The version of the client library, at most 64 bytes. */
-  sdkVersion: string;
+  sdkVersion?:
+    | string
+    | undefined;
   /** True if any call site accepts stale answers. */
-  staleAllowed: boolean;
+  staleAllowed?:
+    | boolean
+    | undefined;
   /** The number of stale answers that were accepted since the Sync before. */
-  staleAccepts: bigint;
+  staleAccepts?: bigint | undefined;
 }
 
 /** The events that the caller lacks, and the heads of the log. */
 export interface SyncRevocationsResponse {
   /** The stretches of the log that this message covers. */
-  ranges: Range[];
+  ranges?:
+    | Range[]
+    | undefined;
   /** At most 1,000. Where there are more, `ranges` end below `heads`: ask again. */
-  events: RevocationEvent[];
+  events?:
+    | RevocationEvent[]
+    | undefined;
   /**
    * The heads, read after the request arrived. A partition that could not be
    * read is missing, and its lease is not renewed.
    */
-  heads: Revision[];
+  heads?:
+    | Revision[]
+    | undefined;
   /**
    * Partitions whose position could not be resumed. Apply them before the
    * ranges.
    */
-  resets: Reset[];
+  resets?:
+    | Reset[]
+    | undefined;
   /** The staleness bound L that this answer grants. */
-  maxStaleness:
+  maxStaleness?:
     | Duration
     | undefined;
   /** The deployment that answers. */
-  deploymentId: string;
+  deploymentId?:
+    | string
+    | undefined;
   /**
    * The tenants whose events this answer brings. Only where the request named
    * none: otherwise they are those that it named.
    */
-  coverage: Coverage | undefined;
+  coverage?: Coverage | undefined;
 }
 
 function createBaseWatchRevocationsRequest(): WatchRevocationsRequest {
@@ -304,22 +364,26 @@ function createBaseWatchRevocationsRequest(): WatchRevocationsRequest {
 
 export const WatchRevocationsRequest: MessageFns<WatchRevocationsRequest> = {
   encode(message: WatchRevocationsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.position) {
-      Revision.encode(v!, writer.uint32(10).fork()).join();
+    if (message.position !== undefined && message.position.length !== 0) {
+      for (const v of message.position) {
+        Revision.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    for (const v of message.tenantIds) {
-      writer.uint32(18).string(v!);
+    if (message.tenantIds !== undefined && message.tenantIds.length !== 0) {
+      for (const v of message.tenantIds) {
+        writer.uint32(18).string(v!);
+      }
     }
-    if (message.deploymentId !== "") {
+    if (message.deploymentId !== undefined && message.deploymentId !== "") {
       writer.uint32(26).string(message.deploymentId);
     }
-    if (message.clientName !== "") {
+    if (message.clientName !== undefined && message.clientName !== "") {
       writer.uint32(34).string(message.clientName);
     }
-    if (message.instanceId !== "") {
+    if (message.instanceId !== undefined && message.instanceId !== "") {
       writer.uint32(42).string(message.instanceId);
     }
-    if (message.sdkVersion !== "") {
+    if (message.sdkVersion !== undefined && message.sdkVersion !== "") {
       writer.uint32(50).string(message.sdkVersion);
     }
     return writer;
@@ -343,7 +407,10 @@ export const WatchRevocationsRequest: MessageFns<WatchRevocationsRequest> = {
               break;
             }
 
-            message.position.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.position!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -351,7 +418,10 @@ export const WatchRevocationsRequest: MessageFns<WatchRevocationsRequest> = {
               break;
             }
 
-            message.tenantIds.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.tenantIds!.push(el);
+            }
             continue;
           }
           case 3: {
@@ -551,10 +621,12 @@ function createBaseOpened(): Opened {
 
 export const Opened: MessageFns<Opened> = {
   encode(message: Opened, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.position) {
-      Revision.encode(v!, writer.uint32(10).fork()).join();
+    if (message.position !== undefined && message.position.length !== 0) {
+      for (const v of message.position) {
+        Revision.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    if (message.deploymentId !== "") {
+    if (message.deploymentId !== undefined && message.deploymentId !== "") {
       writer.uint32(18).string(message.deploymentId);
     }
     if (message.maxStaleness !== undefined) {
@@ -584,7 +656,10 @@ export const Opened: MessageFns<Opened> = {
               break;
             }
 
-            message.position.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.position!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -646,11 +721,13 @@ function createBaseCoverage(): Coverage {
 
 export const Coverage: MessageFns<Coverage> = {
   encode(message: Coverage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.everyTenant !== false) {
+    if (message.everyTenant !== undefined && message.everyTenant !== false) {
       writer.uint32(8).bool(message.everyTenant);
     }
-    for (const v of message.tenantIds) {
-      writer.uint32(18).string(v!);
+    if (message.tenantIds !== undefined && message.tenantIds.length !== 0) {
+      for (const v of message.tenantIds) {
+        writer.uint32(18).string(v!);
+      }
     }
     return writer;
   },
@@ -681,7 +758,10 @@ export const Coverage: MessageFns<Coverage> = {
               break;
             }
 
-            message.tenantIds.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.tenantIds!.push(el);
+            }
             continue;
           }
         }
@@ -713,11 +793,15 @@ function createBaseRevocationBatch(): RevocationBatch {
 
 export const RevocationBatch: MessageFns<RevocationBatch> = {
   encode(message: RevocationBatch, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.ranges) {
-      Range.encode(v!, writer.uint32(10).fork()).join();
+    if (message.ranges !== undefined && message.ranges.length !== 0) {
+      for (const v of message.ranges) {
+        Range.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    for (const v of message.events) {
-      RevocationEvent.encode(v!, writer.uint32(18).fork()).join();
+    if (message.events !== undefined && message.events.length !== 0) {
+      for (const v of message.events) {
+        RevocationEvent.encode(v!, writer.uint32(18).fork()).join();
+      }
     }
     return writer;
   },
@@ -740,7 +824,10 @@ export const RevocationBatch: MessageFns<RevocationBatch> = {
               break;
             }
 
-            message.ranges.push(Range.decode(reader, reader.uint32()));
+            const el = Range.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.ranges!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -748,7 +835,10 @@ export const RevocationBatch: MessageFns<RevocationBatch> = {
               break;
             }
 
-            message.events.push(RevocationEvent.decode(reader, reader.uint32()));
+            const el = RevocationEvent.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.events!.push(el);
+            }
             continue;
           }
         }
@@ -780,8 +870,10 @@ function createBaseProgress(): Progress {
 
 export const Progress: MessageFns<Progress> = {
   encode(message: Progress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.ranges) {
-      Range.encode(v!, writer.uint32(10).fork()).join();
+    if (message.ranges !== undefined && message.ranges.length !== 0) {
+      for (const v of message.ranges) {
+        Range.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -804,7 +896,10 @@ export const Progress: MessageFns<Progress> = {
               break;
             }
 
-            message.ranges.push(Range.decode(reader, reader.uint32()));
+            const el = Range.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.ranges!.push(el);
+            }
             continue;
           }
         }
@@ -835,10 +930,12 @@ function createBaseReset(): Reset {
 
 export const Reset: MessageFns<Reset> = {
   encode(message: Reset, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.at) {
-      Revision.encode(v!, writer.uint32(10).fork()).join();
+    if (message.at !== undefined && message.at.length !== 0) {
+      for (const v of message.at) {
+        Revision.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(16).int32(message.reason);
     }
     return writer;
@@ -862,7 +959,10 @@ export const Reset: MessageFns<Reset> = {
               break;
             }
 
-            message.at.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.at!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -973,13 +1073,13 @@ export const RevocationEvent: MessageFns<RevocationEvent> = {
     if (message.revision !== undefined) {
       Revision.encode(message.revision, writer.uint32(10).fork()).join();
     }
-    if (message.eventId !== "") {
+    if (message.eventId !== undefined && message.eventId !== "") {
       writer.uint32(18).string(message.eventId);
     }
-    if (message.kind !== 0) {
+    if (message.kind !== undefined && message.kind !== 0) {
       writer.uint32(24).int32(message.kind);
     }
-    if (message.trigger !== 0) {
+    if (message.trigger !== undefined && message.trigger !== 0) {
       writer.uint32(32).int32(message.trigger);
     }
     switch (message.target?.$case) {
@@ -999,13 +1099,13 @@ export const RevocationEvent: MessageFns<RevocationEvent> = {
     if (message.cutoff !== undefined) {
       Revision.encode(message.cutoff, writer.uint32(74).fork()).join();
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(82).string(message.tenantId);
     }
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(88).int32(message.reason);
     }
-    if (message.initiatingEntity !== 0) {
+    if (message.initiatingEntity !== undefined && message.initiatingEntity !== 0) {
       writer.uint32(96).int32(message.initiatingEntity);
     }
     if (message.revokedAt !== undefined) {
@@ -1199,7 +1299,7 @@ function createBaseSessionTarget(): SessionTarget {
 
 export const SessionTarget: MessageFns<SessionTarget> = {
   encode(message: SessionTarget, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(10).string(message.sessionId);
     }
     return writer;
@@ -1254,11 +1354,13 @@ function createBaseSubjectTarget(): SubjectTarget {
 
 export const SubjectTarget: MessageFns<SubjectTarget> = {
   encode(message: SubjectTarget, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(10).string(message.subject);
     }
-    for (const v of message.except) {
-      writer.uint32(18).string(v!);
+    if (message.except !== undefined && message.except.length !== 0) {
+      for (const v of message.except) {
+        writer.uint32(18).string(v!);
+      }
     }
     return writer;
   },
@@ -1289,7 +1391,10 @@ export const SubjectTarget: MessageFns<SubjectTarget> = {
               break;
             }
 
-            message.except.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.except!.push(el);
+            }
             continue;
           }
         }
@@ -1321,7 +1426,7 @@ function createBaseTenantTarget(): TenantTarget {
 
 export const TenantTarget: MessageFns<TenantTarget> = {
   encode(message: TenantTarget, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.clientId !== "") {
+    if (message.clientId !== undefined && message.clientId !== "") {
       writer.uint32(10).string(message.clientId);
     }
     if (message.createdBefore !== undefined) {
@@ -1442,28 +1547,32 @@ function createBaseSyncRevocationsRequest(): SyncRevocationsRequest {
 
 export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
   encode(message: SyncRevocationsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.position) {
-      Revision.encode(v!, writer.uint32(10).fork()).join();
+    if (message.position !== undefined && message.position.length !== 0) {
+      for (const v of message.position) {
+        Revision.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    for (const v of message.tenantIds) {
-      writer.uint32(18).string(v!);
+    if (message.tenantIds !== undefined && message.tenantIds.length !== 0) {
+      for (const v of message.tenantIds) {
+        writer.uint32(18).string(v!);
+      }
     }
-    if (message.deploymentId !== "") {
+    if (message.deploymentId !== undefined && message.deploymentId !== "") {
       writer.uint32(26).string(message.deploymentId);
     }
-    if (message.clientName !== "") {
+    if (message.clientName !== undefined && message.clientName !== "") {
       writer.uint32(34).string(message.clientName);
     }
-    if (message.instanceId !== "") {
+    if (message.instanceId !== undefined && message.instanceId !== "") {
       writer.uint32(42).string(message.instanceId);
     }
-    if (message.sdkVersion !== "") {
+    if (message.sdkVersion !== undefined && message.sdkVersion !== "") {
       writer.uint32(50).string(message.sdkVersion);
     }
-    if (message.staleAllowed !== false) {
+    if (message.staleAllowed !== undefined && message.staleAllowed !== false) {
       writer.uint32(56).bool(message.staleAllowed);
     }
-    if (message.staleAccepts !== 0n) {
+    if (message.staleAccepts !== undefined && message.staleAccepts !== 0n) {
       if (BigInt.asUintN(64, message.staleAccepts) !== message.staleAccepts) {
         throw new globalThis.Error("value provided for field message.staleAccepts of type uint64 too large");
       }
@@ -1490,7 +1599,10 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
               break;
             }
 
-            message.position.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.position!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -1498,7 +1610,10 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
               break;
             }
 
-            message.tenantIds.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.tenantIds!.push(el);
+            }
             continue;
           }
           case 3: {
@@ -1594,22 +1709,30 @@ function createBaseSyncRevocationsResponse(): SyncRevocationsResponse {
 
 export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
   encode(message: SyncRevocationsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.ranges) {
-      Range.encode(v!, writer.uint32(10).fork()).join();
+    if (message.ranges !== undefined && message.ranges.length !== 0) {
+      for (const v of message.ranges) {
+        Range.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    for (const v of message.events) {
-      RevocationEvent.encode(v!, writer.uint32(18).fork()).join();
+    if (message.events !== undefined && message.events.length !== 0) {
+      for (const v of message.events) {
+        RevocationEvent.encode(v!, writer.uint32(18).fork()).join();
+      }
     }
-    for (const v of message.heads) {
-      Revision.encode(v!, writer.uint32(26).fork()).join();
+    if (message.heads !== undefined && message.heads.length !== 0) {
+      for (const v of message.heads) {
+        Revision.encode(v!, writer.uint32(26).fork()).join();
+      }
     }
-    for (const v of message.resets) {
-      Reset.encode(v!, writer.uint32(34).fork()).join();
+    if (message.resets !== undefined && message.resets.length !== 0) {
+      for (const v of message.resets) {
+        Reset.encode(v!, writer.uint32(34).fork()).join();
+      }
     }
     if (message.maxStaleness !== undefined) {
       Duration.encode(message.maxStaleness, writer.uint32(42).fork()).join();
     }
-    if (message.deploymentId !== "") {
+    if (message.deploymentId !== undefined && message.deploymentId !== "") {
       writer.uint32(50).string(message.deploymentId);
     }
     if (message.coverage !== undefined) {
@@ -1636,7 +1759,10 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
               break;
             }
 
-            message.ranges.push(Range.decode(reader, reader.uint32()));
+            const el = Range.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.ranges!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -1644,7 +1770,10 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
               break;
             }
 
-            message.events.push(RevocationEvent.decode(reader, reader.uint32()));
+            const el = RevocationEvent.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.events!.push(el);
+            }
             continue;
           }
           case 3: {
@@ -1652,7 +1781,10 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
               break;
             }
 
-            message.heads.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.heads!.push(el);
+            }
             continue;
           }
           case 4: {
@@ -1660,7 +1792,10 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
               break;
             }
 
-            message.resets.push(Reset.decode(reader, reader.uint32()));
+            const el = Reset.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.resets!.push(el);
+            }
             continue;
           }
           case 5: {

@@ -203,80 +203,106 @@ export interface Session {
    * Public handle: two hex digits of the partition and 22 random base62
    * characters. Safe to log, useless as a credential, never reused.
    */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /** The tenant the session belongs to. It never changes. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /**
    * The subject that the session is for. Empty for an anonymous session. It
    * never changes.
    */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /** The state, which says if the session can be used. */
-  state: SessionState;
+  state?:
+    | SessionState
+    | undefined;
   /**
    * The time of its creation, by the store's clock. A recovered session keeps that
    * of the one it took over from.
    */
-  createdAt:
+  createdAt?:
     | Timestamp
     | undefined;
   /**
    * The time at which the subject last proved who they are, as the issuer said.
    * Absent where the issuer did not say.
    */
-  authenticatedAt:
+  authenticatedAt?:
     | Timestamp
     | undefined;
   /** The last recorded use. At most one touch interval behind the real one. */
-  lastSeenAt:
+  lastSeenAt?:
     | Timestamp
     | undefined;
   /**
    * The time at which the session ends if it is not used. Absent where the
    * policy has no idle timeout.
    */
-  idleExpiresAt:
+  idleExpiresAt?:
     | Timestamp
     | undefined;
   /** The time at which the session ends however much it is used. */
-  absoluteExpiresAt:
+  absoluteExpiresAt?:
     | Timestamp
     | undefined;
   /** The last change of the session's facts. A touch is not a change. */
-  updatedAt:
+  updatedAt?:
     | Timestamp
     | undefined;
   /** Starts at 1 and grows by one with every change of the facts. */
-  version: bigint;
+  version?:
+    | bigint
+    | undefined;
   /** The policy the session was created under. */
-  policy: string;
+  policy?:
+    | string
+    | undefined;
   /** The application that asked for the session. */
-  clientId: string;
+  clientId?:
+    | string
+    | undefined;
   /** The service and instance that created it. */
-  origin: string;
+  origin?:
+    | string
+    | undefined;
   /** The device it was created on, as the issuer described it. */
-  device:
+  device?:
     | Device
     | undefined;
   /** The parts of the device that a validation compares. */
-  bindingPolicy:
+  bindingPolicy?:
     | BindingPolicy
     | undefined;
   /** Authenticator assurance level, 0 (not stated) to 3. */
-  aal: number;
+  aal?:
+    | number
+    | undefined;
   /** Authentication methods, as in RFC 8176. */
-  amr: string[];
+  amr?:
+    | string[]
+    | undefined;
   /**
    * The party that acts for the subject (impersonation, support), empty where
    * nobody does.
    */
-  actor: string;
+  actor?:
+    | string
+    | undefined;
   /** Small facts of the application, at most 8 KiB in total. */
-  attributes: Map<string, string>;
+  attributes?:
+    | Map<string, string>
+    | undefined;
   /** The anonymous or recovered session this one took over from. */
-  replacesSessionId: string;
+  replacesSessionId?:
+    | string
+    | undefined;
   /** The end of the session. Absent while it is ACTIVE. */
-  ended: SessionEnd | undefined;
+  ended?: SessionEnd | undefined;
 }
 
 export interface Session_AttributesEntry {
@@ -290,13 +316,19 @@ export interface Session_AttributesEntry {
  */
 export interface Device {
   /** A stable identifier of the device, at most 128 bytes. */
-  id: string;
+  id?:
+    | string
+    | undefined;
   /** A name for people, at most 256 bytes. */
-  name: string;
+  name?:
+    | string
+    | undefined;
   /** The address of the device, at most 64 bytes. */
-  ipAddress: string;
+  ipAddress?:
+    | string
+    | undefined;
   /** The user agent, at most 512 bytes. */
-  userAgent: string;
+  userAgent?: string | undefined;
 }
 
 /** The parts of the device that a validation with a `binding` compares. */
@@ -307,15 +339,23 @@ export interface BindingPolicy {
    * zone is passed over. A text that is no address is compared as text, and is
    * never the same as an address.
    */
-  ipAddress: BindingMode;
+  ipAddress?:
+    | BindingMode
+    | undefined;
   /** The comparison of the user agent. */
-  userAgent: BindingMode;
+  userAgent?:
+    | BindingMode
+    | undefined;
   /** The comparison of the device id. */
-  deviceId: BindingMode;
+  deviceId?:
+    | BindingMode
+    | undefined;
   /** The leading bits of an IPv4 address that are compared, at most 32; 0: all. */
-  ipPrefixV4: number;
+  ipPrefixV4?:
+    | number
+    | undefined;
   /** The leading bits of an IPv6 address that are compared, at most 128; 0: all. */
-  ipPrefixV6: number;
+  ipPrefixV6?: number | undefined;
 }
 
 /** The end of a session: its reason, its time and its author. */
@@ -324,15 +364,19 @@ export interface SessionEnd {
    * The reason of the revocation. UNSPECIFIED where a clock ended the session, or
    * no reason was given.
    */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** The time of the end, by the store's clock. */
-  at:
+  at?:
     | Timestamp
     | undefined;
   /** The kind of party that ended it. */
-  initiatingEntity: InitiatingEntity;
+  initiatingEntity?:
+    | InitiatingEntity
+    | undefined;
   /** A sentence for the user, as the revoker wrote it. */
-  reasonUser: string;
+  reasonUser?: string | undefined;
 }
 
 function createBaseSession(): Session {
@@ -364,16 +408,16 @@ function createBaseSession(): Session {
 
 export const Session: MessageFns<Session> = {
   encode(message: Session, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(10).string(message.sessionId);
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(18).string(message.tenantId);
     }
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(26).string(message.subject);
     }
-    if (message.state !== 0) {
+    if (message.state !== undefined && message.state !== 0) {
       writer.uint32(32).int32(message.state);
     }
     if (message.createdAt !== undefined) {
@@ -394,19 +438,19 @@ export const Session: MessageFns<Session> = {
     if (message.updatedAt !== undefined) {
       Timestamp.encode(message.updatedAt, writer.uint32(82).fork()).join();
     }
-    if (message.version !== 0n) {
+    if (message.version !== undefined && message.version !== 0n) {
       if (BigInt.asUintN(64, message.version) !== message.version) {
         throw new globalThis.Error("value provided for field message.version of type uint64 too large");
       }
       writer.uint32(88).uint64(message.version);
     }
-    if (message.policy !== "") {
+    if (message.policy !== undefined && message.policy !== "") {
       writer.uint32(98).string(message.policy);
     }
-    if (message.clientId !== "") {
+    if (message.clientId !== undefined && message.clientId !== "") {
       writer.uint32(106).string(message.clientId);
     }
-    if (message.origin !== "") {
+    if (message.origin !== undefined && message.origin !== "") {
       writer.uint32(114).string(message.origin);
     }
     if (message.device !== undefined) {
@@ -415,19 +459,21 @@ export const Session: MessageFns<Session> = {
     if (message.bindingPolicy !== undefined) {
       BindingPolicy.encode(message.bindingPolicy, writer.uint32(130).fork()).join();
     }
-    if (message.aal !== 0) {
+    if (message.aal !== undefined && message.aal !== 0) {
       writer.uint32(136).uint32(message.aal);
     }
-    for (const v of message.amr) {
-      writer.uint32(146).string(v!);
+    if (message.amr !== undefined && message.amr.length !== 0) {
+      for (const v of message.amr) {
+        writer.uint32(146).string(v!);
+      }
     }
-    if (message.actor !== "") {
+    if (message.actor !== undefined && message.actor !== "") {
       writer.uint32(154).string(message.actor);
     }
-    message.attributes.forEach((value, key) => {
+    (message.attributes || new Map()).forEach((value, key) => {
       Session_AttributesEntry.encode({ key: key as any, value }, writer.uint32(162).fork()).join();
     });
-    if (message.replacesSessionId !== "") {
+    if (message.replacesSessionId !== undefined && message.replacesSessionId !== "") {
       writer.uint32(170).string(message.replacesSessionId);
     }
     if (message.ended !== undefined) {
@@ -590,7 +636,10 @@ export const Session: MessageFns<Session> = {
               break;
             }
 
-            message.amr.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.amr!.push(el);
+            }
             continue;
           }
           case 19: {
@@ -608,7 +657,7 @@ export const Session: MessageFns<Session> = {
 
             const entry20 = Session_AttributesEntry.decode(reader, reader.uint32());
             if (entry20.value !== undefined) {
-              message.attributes.set(entry20.key, entry20.value);
+              message.attributes!.set(entry20.key, entry20.value);
             }
             continue;
           }
@@ -770,16 +819,16 @@ function createBaseDevice(): Device {
 
 export const Device: MessageFns<Device> = {
   encode(message: Device, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.id !== "") {
+    if (message.id !== undefined && message.id !== "") {
       writer.uint32(10).string(message.id);
     }
-    if (message.name !== "") {
+    if (message.name !== undefined && message.name !== "") {
       writer.uint32(18).string(message.name);
     }
-    if (message.ipAddress !== "") {
+    if (message.ipAddress !== undefined && message.ipAddress !== "") {
       writer.uint32(26).string(message.ipAddress);
     }
-    if (message.userAgent !== "") {
+    if (message.userAgent !== undefined && message.userAgent !== "") {
       writer.uint32(34).string(message.userAgent);
     }
     return writer;
@@ -861,19 +910,19 @@ function createBaseBindingPolicy(): BindingPolicy {
 
 export const BindingPolicy: MessageFns<BindingPolicy> = {
   encode(message: BindingPolicy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.ipAddress !== 0) {
+    if (message.ipAddress !== undefined && message.ipAddress !== 0) {
       writer.uint32(8).int32(message.ipAddress);
     }
-    if (message.userAgent !== 0) {
+    if (message.userAgent !== undefined && message.userAgent !== 0) {
       writer.uint32(16).int32(message.userAgent);
     }
-    if (message.deviceId !== 0) {
+    if (message.deviceId !== undefined && message.deviceId !== 0) {
       writer.uint32(24).int32(message.deviceId);
     }
-    if (message.ipPrefixV4 !== 0) {
+    if (message.ipPrefixV4 !== undefined && message.ipPrefixV4 !== 0) {
       writer.uint32(32).uint32(message.ipPrefixV4);
     }
-    if (message.ipPrefixV6 !== 0) {
+    if (message.ipPrefixV6 !== undefined && message.ipPrefixV6 !== 0) {
       writer.uint32(40).uint32(message.ipPrefixV6);
     }
     return writer;
@@ -964,16 +1013,16 @@ function createBaseSessionEnd(): SessionEnd {
 
 export const SessionEnd: MessageFns<SessionEnd> = {
   encode(message: SessionEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(8).int32(message.reason);
     }
     if (message.at !== undefined) {
       Timestamp.encode(message.at, writer.uint32(18).fork()).join();
     }
-    if (message.initiatingEntity !== 0) {
+    if (message.initiatingEntity !== undefined && message.initiatingEntity !== 0) {
       writer.uint32(24).int32(message.initiatingEntity);
     }
-    if (message.reasonUser !== "") {
+    if (message.reasonUser !== undefined && message.reasonUser !== "") {
       writer.uint32(34).string(message.reasonUser);
     }
     return writer;

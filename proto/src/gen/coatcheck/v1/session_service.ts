@@ -111,45 +111,67 @@ export namespace ImportOutcome {
 /** The session to create. */
 export interface CreateSessionRequest {
   /** Required, at most 128 bytes. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /**
    * The subject that the session is for, at most 256 bytes. Empty creates an
    * anonymous session, and its token is as valid as any. Take care that a login
    * whose subject is missing does not end here: refuse it before the call, and
    * let whoever wants an anonymous session say so.
    */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /** Name of a configured policy. Empty is "default". */
-  policy: string;
+  policy?:
+    | string
+    | undefined;
   /** The application that asks, at most 128 bytes. */
-  clientId: string;
+  clientId?:
+    | string
+    | undefined;
   /** The device the session will live on. */
-  device:
+  device?:
     | Device
     | undefined;
   /** The service and instance that create it, at most 128 bytes. */
-  origin: string;
+  origin?:
+    | string
+    | undefined;
   /** Authenticator assurance level, 0 (not stated) to 3. */
-  aal: number;
+  aal?:
+    | number
+    | undefined;
   /** Authentication methods, at most 16 of at most 32 characters. */
-  amr: string[];
+  amr?:
+    | string[]
+    | undefined;
   /** The time at which the subject proved who they are. Not in the future. */
-  authenticatedAt:
+  authenticatedAt?:
     | Timestamp
     | undefined;
   /** Small facts of the application, at most 8 KiB in total. */
-  attributes: Map<string, string>;
+  attributes?:
+    | Map<string, string>
+    | undefined;
   /** The party that acts for the subject, at most 256 bytes. */
-  actor: string;
+  actor?:
+    | string
+    | undefined;
   /** Idempotency key. */
-  requestId: string;
+  requestId?:
+    | string
+    | undefined;
   /**
    * 32 random bytes known to the caller alone. With it, and only with it, a
    * repeat is handed the same token. It is never stored.
    */
-  retrySecret: Buffer;
+  retrySecret?:
+    | Buffer
+    | undefined;
   /** A shorter life than the policy gives. */
-  lifetime: SessionLifetime | undefined;
+  lifetime?: SessionLifetime | undefined;
 }
 
 export interface CreateSessionRequest_AttributesEntry {
@@ -164,38 +186,44 @@ export interface CreateSessionRequest_AttributesEntry {
  */
 export interface SessionLifetime {
   /** The longest time between two uses, at least a second. */
-  idleTimeout:
+  idleTimeout?:
     | Duration
     | undefined;
   /** The longest life however much it is used, at least a second. */
-  absoluteTimeout:
+  absoluteTimeout?:
     | Duration
     | undefined;
   /**
    * The end at the latest, by the authority's clock, such as that of the login at
    * an identity provider. In the future.
    */
-  notAfter: Timestamp | undefined;
+  notAfter?: Timestamp | undefined;
 }
 
 /** The created session and its tokens. */
 export interface CreateSessionResponse {
   /** The new session. */
-  session:
+  session?:
     | Session
     | undefined;
   /** The bearer secret. Shown here and never again. */
-  token: string;
+  token?:
+    | string
+    | undefined;
   /** A single-use secret for RecoverSession, where the policy allows recovery. */
-  recoveryToken: string;
+  recoveryToken?:
+    | string
+    | undefined;
   /**
    * The sessions that had to go so that this one fits. Where the subject had far
    * more than its limit, what was above the limit ended before, and is told by
    * its events alone.
    */
-  evicted: string[];
+  evicted?:
+    | string[]
+    | undefined;
   /** The head of the log when the session was created. */
-  revision: Revision | undefined;
+  revision?: Revision | undefined;
 }
 
 /**
@@ -205,11 +233,15 @@ export interface CreateSessionResponse {
  */
 export interface Binding {
   /** The address the request came from. */
-  ipAddress: string;
+  ipAddress?:
+    | string
+    | undefined;
   /** The user agent of the request. */
-  userAgent: string;
+  userAgent?:
+    | string
+    | undefined;
   /** The device id of the request. */
-  deviceId: string;
+  deviceId?: string | undefined;
 }
 
 /**
@@ -218,13 +250,15 @@ export interface Binding {
  */
 export interface Requirements {
   /** The least assurance level, 0 to 3. */
-  minAal: number;
+  minAal?:
+    | number
+    | undefined;
   /** The greatest age of the authentication. */
-  maxAuthAge:
+  maxAuthAge?:
     | Duration
     | undefined;
   /** Methods that must all have been used. */
-  requiredAmr: string[];
+  requiredAmr?: string[] | undefined;
 }
 
 /**
@@ -233,15 +267,17 @@ export interface Requirements {
  */
 export interface FollowedSession {
   /** Required. */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /** Required: the `token_family` of the last VALID answer. */
-  tokenFamily: Revision | undefined;
+  tokenFamily?: Revision | undefined;
 }
 
 /** The tenants among which the session of a token is looked for. */
 export interface AnyTenant {
   /** At most 64, each one the caller's own; none means all that the caller has. */
-  tenantIds: string[];
+  tenantIds?: string[] | undefined;
 }
 
 /** The token to validate. */
@@ -250,29 +286,37 @@ export interface ValidateSessionRequest {
    * Required, but empty with `any_tenant`. A token of another tenant is
    * NOT_FOUND.
    */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** The token as the user presented it. Empty where `followed` is given. */
-  token: string;
+  token?:
+    | string
+    | undefined;
   /** Says if this counts as a use. */
-  touch: TouchMode;
+  touch?:
+    | TouchMode
+    | undefined;
   /**
    * If there are any, the session's client id must be among them; otherwise
    * NOT_FOUND. At most 16.
    */
-  audienceClientIds: string[];
+  audienceClientIds?:
+    | string[]
+    | undefined;
   /** The device that presented the token. */
-  binding:
+  binding?:
     | Binding
     | undefined;
   /** The conditions that the session must meet. */
-  requirements:
+  requirements?:
     | Requirements
     | undefined;
   /**
    * A revision the caller has seen. The answer is at least as new, or the call
    * fails UNAVAILABLE with reason BEHIND.
    */
-  minRevision:
+  minRevision?:
     | Revision
     | undefined;
   /**
@@ -281,7 +325,7 @@ export interface ValidateSessionRequest {
    * or ROTATED, also where its family is not known. A session of another tenant
    * is NOT_FOUND.
    */
-  followed:
+  followed?:
     | FollowedSession
     | undefined;
   /**
@@ -289,29 +333,31 @@ export interface ValidateSessionRequest {
    * answer. It costs one more read of the store. Not with `followed`, and not in
    * a batch.
    */
-  anyTenant: AnyTenant | undefined;
+  anyTenant?: AnyTenant | undefined;
 }
 
 /** The answer for one token. */
 export interface ValidateSessionResponse {
   /** The answer. */
-  outcome: ValidationOutcome;
+  outcome?:
+    | ValidationOutcome
+    | undefined;
   /**
    * The session, only if the outcome is VALID. Never with `followed`: whoever
    * names an id alone is told that it lives, and not whose it is.
    */
-  session:
+  session?:
     | Session
     | undefined;
   /**
    * The head of the partition's log that the answer was computed at. A cache
    * that has applied a later event covering the session must not keep it.
    */
-  asOf:
+  asOf?:
     | Revision
     | undefined;
   /** The revision the session was issued at. A cutoff above it ends the session. */
-  issued:
+  issued?:
     | Revision
     | undefined;
   /**
@@ -319,65 +365,71 @@ export interface ValidateSessionResponse {
    * what is left of the idle timeout, the absolute timeout and a rotation's
    * grace.
    */
-  validFor:
+  validFor?:
     | Duration
     | undefined;
   /**
    * The token is a previous one in its grace period: rotate again to get the
    * current one.
    */
-  superseded: boolean;
+  superseded?:
+    | boolean
+    | undefined;
   /** The time since the subject proved who they are. Absent where not known. */
-  authenticationAge:
+  authenticationAge?:
     | Duration
     | undefined;
   /** True if the answer may be kept. */
-  cacheable: boolean;
+  cacheable?:
+    | boolean
+    | undefined;
   /**
    * The staleness bound L of the deployment: how long after its request was
    * sent this answer may be used without a newer Sync.
    */
-  maxStaleness:
+  maxStaleness?:
     | Duration
     | undefined;
   /** The end of the session, where it has one. */
-  ended:
+  ended?:
     | SessionEnd
     | undefined;
   /** The fields of `binding` that differ where the policy only warns. */
-  bindingWarnings: string[];
+  bindingWarnings?:
+    | string[]
+    | undefined;
   /**
    * Only if VALID: the token family, named by the revision of the session's last
    * rotation that was not PERIODIC, or of its creation before the first. Absent
    * where it is not known: the session, or its token, was made by a version of
    * before.
    */
-  tokenFamily:
+  tokenFamily?:
     | Revision
     | undefined;
   /**
    * Only with `followed` and EXPIRED_IDLE: the time for which the session can
    * still be recovered. Absent where it cannot.
    */
-  recoverableFor: Duration | undefined;
+  recoverableFor?: Duration | undefined;
 }
 
 /** Tokens to validate. */
 export interface BatchValidateSessionsRequest {
   /** At most 256. */
-  items: ValidateSessionRequest[];
+  items?: ValidateSessionRequest[] | undefined;
 }
 
 /** The answers, in the order of the items. */
 export interface BatchValidateSessionsResponse {
   /** As many as there were items. */
-  items: BatchValidateSessionsResponse_Item[];
+  items?: BatchValidateSessionsResponse_Item[] | undefined;
 }
 
 /** One answer for one item. */
 export interface BatchValidateSessionsResponse_Item {
   /** Either the answer or what went wrong with this item alone. */
-  result:
+  result?:
     | //
     /** The answer. */
     { $case: "response"; value: ValidateSessionResponse }
@@ -390,24 +442,28 @@ export interface BatchValidateSessionsResponse_Item {
 /** Uses to record. */
 export interface TouchSessionsRequest {
   /** At most 1,000. */
-  items: TouchSessionsRequest_Item[];
+  items?: TouchSessionsRequest_Item[] | undefined;
 }
 
 /** One use. */
 export interface TouchSessionsRequest_Item {
   /** The session that was used. */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /** SHA-256 over the characters of the token that was used, 32 bytes. */
-  tokenSha256: Buffer;
+  tokenSha256?:
+    | Buffer
+    | undefined;
   /** The time since it was used. A duration, so no clock is shared. */
-  idleFor:
+  idleFor?:
     | Duration
     | undefined;
   /**
    * The tenant that the session must belong to, at most 128 bytes; otherwise
    * NOT_FOUND. Empty: any tenant of the caller.
    */
-  tenantId: string;
+  tenantId?: string | undefined;
 }
 
 /** The result of recording the uses. */
@@ -416,37 +472,49 @@ export interface TouchSessionsResponse {
    * One outcome for one item, in order: VALID where the session is live and
    * that token belongs to it.
    */
-  outcomes: ValidationOutcome[];
+  outcomes?: ValidationOutcome[] | undefined;
 }
 
 /** Refusals that a cache found since its last report. */
 export interface ReportRefusalsRequest {
   /** Required: the tenant of all the sessions. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** At most 64, and no two of one session and outcome. */
-  items: ReportRefusalsRequest_Item[];
+  items?:
+    | ReportRefusalsRequest_Item[]
+    | undefined;
   /** The number of further refusals, of sessions that `items` had no room for. */
-  omitted: number;
+  omitted?:
+    | number
+    | undefined;
   /** The routine refusals. */
-  counts: ReportRefusalsRequest_OutcomeCount[];
+  counts?: ReportRefusalsRequest_OutcomeCount[] | undefined;
 }
 
 /** The refusals of one session with one outcome. */
 export interface ReportRefusalsRequest_Item {
   /** The session whose token was presented. */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /**
    * BINDING_MISMATCH, which is how a stolen token looks. The other refusals
    * are routine, and are told as numbers.
    */
-  outcome: ValidationOutcome;
+  outcome?:
+    | ValidationOutcome
+    | undefined;
   /** The number of refusals, 1 to 1,000,000. */
-  count: number;
+  count?:
+    | number
+    | undefined;
   /**
    * The fields of the binding that are enforced and differed: `ip_address`,
    * `user_agent`, `device_id`.
    */
-  bindingFields: string[];
+  bindingFields?: string[] | undefined;
 }
 
 /**
@@ -455,9 +523,11 @@ export interface ReportRefusalsRequest_Item {
  */
 export interface ReportRefusalsRequest_OutcomeCount {
   /** Neither VALID nor BINDING_MISMATCH, and each once. */
-  outcome: ValidationOutcome;
+  outcome?:
+    | ValidationOutcome
+    | undefined;
   /** The number of them, 1 to 1,000,000. */
-  count: number;
+  count?: number | undefined;
 }
 
 /** The refusals were taken. */
@@ -467,12 +537,16 @@ export interface ReportRefusalsResponse {
 /** The session to read. */
 export interface GetSessionRequest {
   /** Required. */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /**
    * The tenant that the session must belong to, at most 128 bytes; otherwise
    * NOT_FOUND. Empty: any tenant of the caller.
    */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /**
    * The subject that the session must be for, at most 256 bytes; otherwise
    * NOT_FOUND. Present and empty: it must be anonymous. Only with `tenant_id`.
@@ -484,59 +558,65 @@ export interface GetSessionRequest {
    * Only the attributes with these keys, at most 64, and those of
    * `attribute_prefix`. Without either: all.
    */
-  attributeKeys: string[];
+  attributeKeys?:
+    | string[]
+    | undefined;
   /**
    * Only the attributes whose keys begin with this, such as the category
    * "ui_state/", and those of `attribute_keys`. At most 128 bytes.
    */
-  attributePrefix: string;
+  attributePrefix?:
+    | string
+    | undefined;
   /** True if the earlier versions of the attributes are wanted too. */
-  includeHistory: boolean;
+  includeHistory?: boolean | undefined;
 }
 
 /** The session. */
 export interface GetSessionResponse {
   /** The session, with `ended` where it has ended. */
-  session:
+  session?:
     | Session
     | undefined;
   /** Present with `include_history`, unless the authority knows of no history. */
-  history:
+  history?:
     | AttributeHistory
     | undefined;
   /** The extent of its use. ListAuditEvents has its timeline. */
-  usage: SessionUsage | undefined;
+  usage?: SessionUsage | undefined;
 }
 
 /** The extent to which a session was used. */
 export interface SessionUsage {
   /** The time from its creation to now, or to its end. */
-  age:
+  age?:
     | Duration
     | undefined;
   /**
    * The uses that were written. A use is written at most once in the touch interval
    * of the policy, so there were at least as many.
    */
-  recordedUses: bigint;
+  recordedUses?: bigint | undefined;
 }
 
 /** The attributes that a session had before its last updates. */
 export interface AttributeHistory {
   /** Newest first, as many as the policy's `history_versions` at most. */
-  entries: AttributeHistory_Entry[];
+  entries?: AttributeHistory_Entry[] | undefined;
 }
 
 /** The attributes that one update replaced. */
 export interface AttributeHistory_Entry {
   /** The version of the session just before that update. */
-  version: bigint;
+  version?:
+    | bigint
+    | undefined;
   /** The `updated_at` of that version. */
-  updatedAt:
+  updatedAt?:
     | Timestamp
     | undefined;
   /** Filtered as those of the session are. */
-  attributes: Map<string, string>;
+  attributes?: Map<string, string> | undefined;
 }
 
 export interface AttributeHistory_Entry_AttributesEntry {
@@ -547,33 +627,49 @@ export interface AttributeHistory_Entry_AttributesEntry {
 /** The subject whose sessions to list. */
 export interface ListSessionsRequest {
   /** Required. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** Required: anonymous sessions are in no index. */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /** At most 500; 0 is 50. A page may be shorter and still not be the last. */
-  pageSize: number;
+  pageSize?:
+    | number
+    | undefined;
   /** The `next_page_token` of the page before. */
-  pageToken: string;
+  pageToken?:
+    | string
+    | undefined;
   /** Only those on the device with this id, at most 128 bytes. Empty: on any. */
-  deviceId: string;
+  deviceId?: string | undefined;
 }
 
 /** A page of live sessions. */
 export interface ListSessionsResponse {
   /** Oldest first. */
-  sessions: Session[];
+  sessions?:
+    | Session[]
+    | undefined;
   /** Empty on the last page. */
-  nextPageToken: string;
+  nextPageToken?: string | undefined;
 }
 
 /** The session to change, and the attributes. */
 export interface UpdateSessionRequest {
   /** Required, unless `owned_session_id` is given. */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /** Attributes to set. */
-  set: Map<string, string>;
+  set?:
+    | Map<string, string>
+    | undefined;
   /** Attributes to remove. Not one that is also set. */
-  remove: string[];
+  remove?:
+    | string[]
+    | undefined;
   /** If given, the session must be at this version; otherwise ABORTED. */
   expectedVersion?:
     | bigint
@@ -582,14 +678,20 @@ export interface UpdateSessionRequest {
    * True if caches must forget what they hold of the session. Without it they
    * may show the old attributes until they next ask.
    */
-  invalidateCaches: boolean;
+  invalidateCaches?:
+    | boolean
+    | undefined;
   /** Idempotency key. */
-  requestId: string;
+  requestId?:
+    | string
+    | undefined;
   /**
    * The tenant that the session must belong to, at most 128 bytes; otherwise
    * NOT_FOUND. Empty: any tenant of the caller.
    */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /**
    * The subject that the session must be for, at most 256 bytes; otherwise
    * NOT_FOUND. Present and empty: it must be anonymous. Only with `tenant_id`.
@@ -602,7 +704,7 @@ export interface UpdateSessionRequest {
    * then required, and on `subject`: an authority that compares neither refuses
    * the call.
    */
-  ownedSessionId: string;
+  ownedSessionId?: string | undefined;
 }
 
 export interface UpdateSessionRequest_SetEntry {
@@ -613,102 +715,124 @@ export interface UpdateSessionRequest_SetEntry {
 /** The changed session. */
 export interface UpdateSessionResponse {
   /** The session after the change. A change that changes nothing writes nothing. */
-  session:
+  session?:
     | Session
     | undefined;
   /** The revision of the CHANGED event, or the head where there was none. */
-  revision: Revision | undefined;
+  revision?: Revision | undefined;
 }
 
 /** The token to rotate, and the occasion. */
 export interface RotateSessionRequest {
   /** The token as the user presented it. */
-  token: string;
+  token?:
+    | string
+    | undefined;
   /** Required. */
-  trigger: RotationTrigger;
+  trigger?:
+    | RotationTrigger
+    | undefined;
   /**
    * Binds an anonymous session to this subject: a new session with a new id.
    * Not with PERIODIC.
    */
-  bindSubject: string;
+  bindSubject?:
+    | string
+    | undefined;
   /** The new assurance level, if it is given. Not with PERIODIC. */
-  aal: number;
+  aal?:
+    | number
+    | undefined;
   /** The new authentication methods, if there are any. Not with PERIODIC. */
-  amr: string[];
+  amr?:
+    | string[]
+    | undefined;
   /**
    * The time at which the subject proved who they are, if it is given. Not with
    * PERIODIC.
    */
-  authenticatedAt:
+  authenticatedAt?:
     | Timestamp
     | undefined;
   /** Idempotency key. */
-  requestId: string;
+  requestId?:
+    | string
+    | undefined;
   /**
    * The tenant that the session must belong to, at most 128 bytes; otherwise
    * the outcome is NOT_FOUND. Empty: any tenant of the caller.
    */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /**
    * The policy of the new session that `bind_subject` makes. Empty: the one that
    * the anonymous session's policy names for logins, or else that policy itself.
    */
-  policy: string;
+  policy?:
+    | string
+    | undefined;
   /**
    * A shorter life of the new session than its policy gives. Only with
    * `bind_subject`.
    */
-  lifetime:
+  lifetime?:
     | SessionLifetime
     | undefined;
   /**
    * The device that the login came from. Absent: the anonymous session's. Only
    * with `bind_subject`.
    */
-  device: Device | undefined;
+  device?: Device | undefined;
 }
 
 /** The successor. */
 export interface RotateSessionResponse {
   /** VALID where a token was handed out; otherwise why not. */
-  outcome: ValidationOutcome;
+  outcome?:
+    | ValidationOutcome
+    | undefined;
   /** The session after the rotation, only if VALID. */
-  session:
+  session?:
     | Session
     | undefined;
   /** The new bearer secret, only if VALID. */
-  token: string;
+  token?:
+    | string
+    | undefined;
   /** The new recovery token, where the policy allows recovery. */
-  recoveryToken: string;
+  recoveryToken?:
+    | string
+    | undefined;
   /**
    * The time for which the presented token stays valid: the grace period of a
    * PERIODIC rotation, otherwise zero.
    */
-  previousValidFor:
+  previousValidFor?:
     | Duration
     | undefined;
   /**
    * The revision of the CHANGED event, or of the REVOKED event where reuse was
    * detected.
    */
-  revision:
+  revision?:
     | Revision
     | undefined;
   /**
    * The revision of the REVOKED event of the anonymous session that was
    * replaced.
    */
-  replacedRevision:
+  replacedRevision?:
     | Revision
     | undefined;
   /** The end of the session, where it has one. */
-  ended: SessionEnd | undefined;
+  ended?: SessionEnd | undefined;
 }
 
 /** The session to end, and the reason. */
 export interface RevokeSessionRequest {
   /** The session, by its public id or by a token of it. */
-  target:
+  target?:
     | //
     /** The public id. */
     { $case: "sessionId"; value: string }
@@ -724,22 +848,36 @@ export interface RevokeSessionRequest {
     { $case: "ownedSessionId"; value: string }
     | undefined;
   /** The reason, which is kept with the session. */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** The kind of party that has it ended. */
-  initiatingEntity: InitiatingEntity;
+  initiatingEntity?:
+    | InitiatingEntity
+    | undefined;
   /** A sentence for the record, at most 512 bytes. Never shown to the user. */
-  reasonAdmin: string;
+  reasonAdmin?:
+    | string
+    | undefined;
   /** A sentence for the user, at most 512 bytes. */
-  reasonUser: string;
+  reasonUser?:
+    | string
+    | undefined;
   /** The stage that the revocation must reach before the call returns. */
-  propagation: Propagation;
+  propagation?:
+    | Propagation
+    | undefined;
   /** Idempotency key. */
-  requestId: string;
+  requestId?:
+    | string
+    | undefined;
   /**
    * The tenant that the session must belong to, at most 128 bytes; otherwise it
    * is not found. Empty: any tenant of the caller.
    */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /**
    * The subject that the session must be for, at most 256 bytes; otherwise it
    * is not found. Present and empty: it must be anonymous. Only with
@@ -754,42 +892,52 @@ export interface RevokeSessionResponse {
    * True if there is such a session, of that tenant and subject where they were
    * given. A token with an unknown secret is not found, and changes nothing.
    */
-  found: boolean;
+  found?:
+    | boolean
+    | undefined;
   /** It had been revoked before, at `revision`. */
-  alreadyRevoked: boolean;
+  alreadyRevoked?:
+    | boolean
+    | undefined;
   /**
    * The revision of the REVOKED event. Where there is no record of such a
    * session, that of a CHANGED event: a cache may hold what the store has
    * forgotten, and asks anew. Such revocations have a rate (RATE_LIMITED).
    */
-  revision:
+  revision?:
     | Revision
     | undefined;
   /** The stage that the revocation has reached. Never more than was confirmed. */
-  achieved: Propagation;
+  achieved?:
+    | Propagation
+    | undefined;
   /**
    * After this long no cache can accept the session, whatever fails.
    * Absent: nothing bounds it, because a primary of the store that was replaced may
    * go on answering.
    */
-  effectiveWithin:
+  effectiveWithin?:
     | Duration
     | undefined;
   /**
    * The session that the named one had been recovered as: it is the one that has
    * ended, at `revision`. Empty where the named one was not recovered.
    */
-  recoveredSessionId: string;
+  recoveredSessionId?: string | undefined;
 }
 
 /** The subject whose sessions to end. */
 export interface RevokeSubjectSessionsRequest {
   /** Required. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** Required. */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /** The choice among the subject's sessions: the one to spare, or those to end. */
-  scope:
+  scope?:
     | //
     /** Every session but this one: "log out everywhere but here". */
     { $case: "exceptSessionId"; value: string }
@@ -798,105 +946,147 @@ export interface RevokeSubjectSessionsRequest {
     { $case: "deviceId"; value: string }
     | undefined;
   /** The reason, which is kept with each session. */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** The kind of party that has them ended. */
-  initiatingEntity: InitiatingEntity;
+  initiatingEntity?:
+    | InitiatingEntity
+    | undefined;
   /** A sentence for the record, at most 512 bytes. */
-  reasonAdmin: string;
+  reasonAdmin?:
+    | string
+    | undefined;
   /** A sentence for the user, at most 512 bytes. */
-  reasonUser: string;
+  reasonUser?:
+    | string
+    | undefined;
   /** The stage that the revocation must reach before the call returns. */
-  propagation: Propagation;
+  propagation?:
+    | Propagation
+    | undefined;
   /** Idempotency key. */
-  requestId: string;
+  requestId?: string | undefined;
 }
 
 /** The result of the revocation. */
 export interface RevokeSubjectSessionsResponse {
   /** About how many sessions ended. */
-  revokedCountEstimate: bigint;
+  revokedCountEstimate?:
+    | bigint
+    | undefined;
   /** The revision of the last event. */
-  revision:
+  revision?:
     | Revision
     | undefined;
   /** The stage that the revocation has reached. */
-  achieved: Propagation;
+  achieved?:
+    | Propagation
+    | undefined;
   /**
    * After this long no cache can accept any of them, whatever fails.
    * Absent: nothing bounds it, because a primary of the store that was replaced may
    * go on answering.
    */
-  effectiveWithin: Duration | undefined;
+  effectiveWithin?: Duration | undefined;
 }
 
 /** The tenant whose sessions to end. */
 export interface RevokeTenantSessionsRequest {
   /** Required. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** Only sessions of this client. */
-  clientId: string;
+  clientId?:
+    | string
+    | undefined;
   /**
    * Only sessions created before this instant, by the store's clock. Not in the
    * future.
    */
-  createdBefore:
+  createdBefore?:
     | Timestamp
     | undefined;
   /** Only count: the answer has `matched_estimate` and `sampled`, and nothing changes. */
-  dryRun: boolean;
+  dryRun?:
+    | boolean
+    | undefined;
   /** The reason, which is kept with each session. */
-  reason: RevocationReason;
+  reason?:
+    | RevocationReason
+    | undefined;
   /** The kind of party that has them ended. */
-  initiatingEntity: InitiatingEntity;
+  initiatingEntity?:
+    | InitiatingEntity
+    | undefined;
   /** A sentence for the record, at most 512 bytes. */
-  reasonAdmin: string;
+  reasonAdmin?:
+    | string
+    | undefined;
   /** A sentence for the user, at most 512 bytes. */
-  reasonUser: string;
+  reasonUser?:
+    | string
+    | undefined;
   /** The stage that the revocation must reach before the call returns. */
-  propagation: Propagation;
+  propagation?:
+    | Propagation
+    | undefined;
   /** Idempotency key. */
-  requestId: string;
+  requestId?: string | undefined;
 }
 
 /** The result of the revocation. OK only when every partition confirmed. */
 export interface RevokeTenantSessionsResponse {
   /** About how many sessions ended, or would end. */
-  matchedEstimate: bigint;
+  matchedEstimate?:
+    | bigint
+    | undefined;
   /** The revision of the event in each partition. */
-  revisions: Revision[];
+  revisions?:
+    | Revision[]
+    | undefined;
   /** The stage that the revocation has reached. */
-  achieved: Propagation;
+  achieved?:
+    | Propagation
+    | undefined;
   /**
    * After this long no cache can accept any of them, whatever fails.
    * Absent: nothing bounds it, because a primary of the store that was replaced may
    * go on answering.
    */
-  effectiveWithin:
+  effectiveWithin?:
     | Duration
     | undefined;
   /**
    * True of a dry run that had too many sessions to look at each: the number is an
    * estimate from some of them, and 0 means few or none.
    */
-  sampled: boolean;
+  sampled?: boolean | undefined;
 }
 
 /** The session to recover, by its recovery token. */
 export interface RecoverSessionRequest {
   /** The recovery token of a session that ended by idleness alone. */
-  recoveryToken: string;
+  recoveryToken?:
+    | string
+    | undefined;
   /** Idempotency key. A repeat is handed the same tokens. */
-  requestId: string;
+  requestId?:
+    | string
+    | undefined;
   /**
    * The tenant that the session must belong to, at most 128 bytes; otherwise
    * the outcome is NOT_FOUND. Empty: any tenant of the caller.
    */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /**
    * The version whose attributes the new session begins with: the last one, or one
    * of the history. Any other is INVALID_ARGUMENT and spends nothing. 0: the last.
    */
-  restoreVersion: bigint;
+  restoreVersion?: bigint | undefined;
 }
 
 /** The recovered session. */
@@ -906,95 +1096,117 @@ export interface RecoverSessionResponse {
    * it was recovered a moment ago. Later the presented token has been in other
    * hands: REVOKED, and what it bought has ended, TOKEN_REUSE.
    */
-  outcome: ValidationOutcome;
+  outcome?:
+    | ValidationOutcome
+    | undefined;
   /**
    * The new session, only if VALID. It has the attributes of the old one, whose id
    * is in `replaces_session_id`, and its `created_at`, `authenticated_at` and
    * `absolute_expires_at`: nobody has proved anything since.
    */
-  session:
+  session?:
     | Session
     | undefined;
   /** The new bearer secret, only if VALID. */
-  token: string;
+  token?:
+    | string
+    | undefined;
   /** The revision of the REVOKED event of the old session, only if VALID. */
-  revision:
+  revision?:
     | Revision
     | undefined;
   /** The new recovery token, only if VALID. The presented one is spent. */
-  recoveryToken: string;
+  recoveryToken?:
+    | string
+    | undefined;
   /** The sessions that had to go so that this one fits, as in CreateSession. */
-  evicted: string[];
+  evicted?:
+    | string[]
+    | undefined;
   /** The end of the old session, where it cannot be recovered and has one. */
-  ended:
+  ended?:
     | SessionEnd
     | undefined;
   /**
    * The `restore_version` that was applied, only if VALID. An authority that knows
    * of no history says 0, and has taken the last attributes.
    */
-  restoredVersion: bigint;
+  restoredVersion?: bigint | undefined;
 }
 
 /** A session of another store. */
 export interface ForeignSession {
   /** Its id there, 16 to 512 bytes. A secret: only digests of it are stored. */
-  foreignId: string;
+  foreignId?:
+    | string
+    | undefined;
   /**
    * Required: the session that it becomes, without `tenant_id`, `request_id` and
    * `retry_secret`. `lifetime` has the deadlines of the other store.
    */
-  session:
+  session?:
     | CreateSessionRequest
     | undefined;
   /**
    * The end unless it is used before, by the authority's clock. It needs
    * `session.lifetime.idle_timeout`.
    */
-  idleExpiresAt: Timestamp | undefined;
+  idleExpiresAt?: Timestamp | undefined;
 }
 
 /** The sessions to import. */
 export interface ImportSessionsRequest {
   /** Required, at most 128 bytes. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** At most 64. Each is answered as if it were alone. */
-  items: ForeignSession[];
+  items?:
+    | ForeignSession[]
+    | undefined;
   /** Writes nothing. Limits on the number of sessions are not looked at. */
-  dryRun: boolean;
+  dryRun?: boolean | undefined;
 }
 
 /** The answer for one foreign session. */
 export interface ImportResult {
   /** UNSPECIFIED where there is an error. */
-  outcome: ImportOutcome;
+  outcome?:
+    | ImportOutcome
+    | undefined;
   /** Its id here, if IMPORTED or PRESENT. One that has ENDED may have one. */
-  sessionId: string;
+  sessionId?:
+    | string
+    | undefined;
   /** The failure of this item. Sending it again is always safe. */
-  error:
+  error?:
     | Status
     | undefined;
   /**
    * True, if IMPORTED or MISSING, where its policy ends it sooner than the old store
    * would, should it not be used.
    */
-  shortened: boolean;
+  shortened?: boolean | undefined;
 }
 
 /** The answers to an import. */
 export interface ImportSessionsResponse {
   /** One for each item, in order. */
-  results: ImportResult[];
+  results?: ImportResult[] | undefined;
 }
 
 /** The old id to exchange. */
 export interface ExchangeSessionRequest {
   /** Required. An id that was imported for another tenant is NOT_FOUND. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** The session's id in the store that it was imported from. */
-  foreignId: string;
+  foreignId?:
+    | string
+    | undefined;
   /** Idempotency key. A repeat is handed the same tokens. */
-  requestId: string;
+  requestId?: string | undefined;
 }
 
 /** The first token of an imported session. */
@@ -1004,29 +1216,31 @@ export interface ExchangeSessionResponse {
    * are handed the same token. For 30 s after that the outcome is ROTATED; later
    * the old id has been in other hands, and the session ends, TOKEN_REUSE.
    */
-  rotation:
+  rotation?:
     | RotateSessionResponse
     | undefined;
   /** The session that the old id stands for. Empty where there is none. */
-  sessionId: string;
+  sessionId?: string | undefined;
 }
 
 /** The old id whose user has logged out. A repeat changes nothing. */
 export interface RevokeImportedSessionRequest {
   /** Required, at most 128 bytes. */
-  tenantId: string;
+  tenantId?:
+    | string
+    | undefined;
   /** The session's id in the store that it is imported from. */
-  foreignId: string;
+  foreignId?: string | undefined;
 }
 
 /** The end of an imported session. */
 export interface RevokeImportedSessionResponse {
   /** The answer of the revocation. Absent where nothing was imported. */
-  revocation:
+  revocation?:
     | RevokeSessionResponse
     | undefined;
   /** The session that the old id stands for. Empty where there is none. */
-  sessionId: string;
+  sessionId?: string | undefined;
 }
 
 function createBaseCreateSessionRequest(): CreateSessionRequest {
@@ -1050,43 +1264,45 @@ function createBaseCreateSessionRequest(): CreateSessionRequest {
 
 export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
   encode(message: CreateSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(18).string(message.subject);
     }
-    if (message.policy !== "") {
+    if (message.policy !== undefined && message.policy !== "") {
       writer.uint32(26).string(message.policy);
     }
-    if (message.clientId !== "") {
+    if (message.clientId !== undefined && message.clientId !== "") {
       writer.uint32(34).string(message.clientId);
     }
     if (message.device !== undefined) {
       Device.encode(message.device, writer.uint32(42).fork()).join();
     }
-    if (message.origin !== "") {
+    if (message.origin !== undefined && message.origin !== "") {
       writer.uint32(50).string(message.origin);
     }
-    if (message.aal !== 0) {
+    if (message.aal !== undefined && message.aal !== 0) {
       writer.uint32(56).uint32(message.aal);
     }
-    for (const v of message.amr) {
-      writer.uint32(66).string(v!);
+    if (message.amr !== undefined && message.amr.length !== 0) {
+      for (const v of message.amr) {
+        writer.uint32(66).string(v!);
+      }
     }
     if (message.authenticatedAt !== undefined) {
       Timestamp.encode(message.authenticatedAt, writer.uint32(74).fork()).join();
     }
-    message.attributes.forEach((value, key) => {
+    (message.attributes || new Map()).forEach((value, key) => {
       CreateSessionRequest_AttributesEntry.encode({ key: key as any, value }, writer.uint32(82).fork()).join();
     });
-    if (message.actor !== "") {
+    if (message.actor !== undefined && message.actor !== "") {
       writer.uint32(90).string(message.actor);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(98).string(message.requestId);
     }
-    if (message.retrySecret.length !== 0) {
+    if (message.retrySecret !== undefined && message.retrySecret.length !== 0) {
       writer.uint32(106).bytes(message.retrySecret);
     }
     if (message.lifetime !== undefined) {
@@ -1169,7 +1385,10 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
               break;
             }
 
-            message.amr.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.amr!.push(el);
+            }
             continue;
           }
           case 9: {
@@ -1187,7 +1406,7 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
 
             const entry10 = CreateSessionRequest_AttributesEntry.decode(reader, reader.uint32());
             if (entry10.value !== undefined) {
-              message.attributes.set(entry10.key, entry10.value);
+              message.attributes!.set(entry10.key, entry10.value);
             }
             continue;
           }
@@ -1433,14 +1652,16 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
     if (message.session !== undefined) {
       Session.encode(message.session, writer.uint32(10).fork()).join();
     }
-    if (message.token !== "") {
+    if (message.token !== undefined && message.token !== "") {
       writer.uint32(18).string(message.token);
     }
-    if (message.recoveryToken !== "") {
+    if (message.recoveryToken !== undefined && message.recoveryToken !== "") {
       writer.uint32(26).string(message.recoveryToken);
     }
-    for (const v of message.evicted) {
-      writer.uint32(34).string(v!);
+    if (message.evicted !== undefined && message.evicted.length !== 0) {
+      for (const v of message.evicted) {
+        writer.uint32(34).string(v!);
+      }
     }
     if (message.revision !== undefined) {
       Revision.encode(message.revision, writer.uint32(42).fork()).join();
@@ -1490,7 +1711,10 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
               break;
             }
 
-            message.evicted.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.evicted!.push(el);
+            }
             continue;
           }
           case 5: {
@@ -1537,13 +1761,13 @@ function createBaseBinding(): Binding {
 
 export const Binding: MessageFns<Binding> = {
   encode(message: Binding, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.ipAddress !== "") {
+    if (message.ipAddress !== undefined && message.ipAddress !== "") {
       writer.uint32(10).string(message.ipAddress);
     }
-    if (message.userAgent !== "") {
+    if (message.userAgent !== undefined && message.userAgent !== "") {
       writer.uint32(18).string(message.userAgent);
     }
-    if (message.deviceId !== "") {
+    if (message.deviceId !== undefined && message.deviceId !== "") {
       writer.uint32(26).string(message.deviceId);
     }
     return writer;
@@ -1616,14 +1840,16 @@ function createBaseRequirements(): Requirements {
 
 export const Requirements: MessageFns<Requirements> = {
   encode(message: Requirements, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.minAal !== 0) {
+    if (message.minAal !== undefined && message.minAal !== 0) {
       writer.uint32(8).uint32(message.minAal);
     }
     if (message.maxAuthAge !== undefined) {
       Duration.encode(message.maxAuthAge, writer.uint32(18).fork()).join();
     }
-    for (const v of message.requiredAmr) {
-      writer.uint32(26).string(v!);
+    if (message.requiredAmr !== undefined && message.requiredAmr.length !== 0) {
+      for (const v of message.requiredAmr) {
+        writer.uint32(26).string(v!);
+      }
     }
     return writer;
   },
@@ -1662,7 +1888,10 @@ export const Requirements: MessageFns<Requirements> = {
               break;
             }
 
-            message.requiredAmr.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.requiredAmr!.push(el);
+            }
             continue;
           }
         }
@@ -1697,7 +1926,7 @@ function createBaseFollowedSession(): FollowedSession {
 
 export const FollowedSession: MessageFns<FollowedSession> = {
   encode(message: FollowedSession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(10).string(message.sessionId);
     }
     if (message.tokenFamily !== undefined) {
@@ -1766,8 +1995,10 @@ function createBaseAnyTenant(): AnyTenant {
 
 export const AnyTenant: MessageFns<AnyTenant> = {
   encode(message: AnyTenant, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.tenantIds) {
-      writer.uint32(10).string(v!);
+    if (message.tenantIds !== undefined && message.tenantIds.length !== 0) {
+      for (const v of message.tenantIds) {
+        writer.uint32(10).string(v!);
+      }
     }
     return writer;
   },
@@ -1790,7 +2021,10 @@ export const AnyTenant: MessageFns<AnyTenant> = {
               break;
             }
 
-            message.tenantIds.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.tenantIds!.push(el);
+            }
             continue;
           }
         }
@@ -1831,17 +2065,19 @@ function createBaseValidateSessionRequest(): ValidateSessionRequest {
 
 export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
   encode(message: ValidateSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.token !== "") {
+    if (message.token !== undefined && message.token !== "") {
       writer.uint32(18).string(message.token);
     }
-    if (message.touch !== 0) {
+    if (message.touch !== undefined && message.touch !== 0) {
       writer.uint32(24).int32(message.touch);
     }
-    for (const v of message.audienceClientIds) {
-      writer.uint32(34).string(v!);
+    if (message.audienceClientIds !== undefined && message.audienceClientIds.length !== 0) {
+      for (const v of message.audienceClientIds) {
+        writer.uint32(34).string(v!);
+      }
     }
     if (message.binding !== undefined) {
       Binding.encode(message.binding, writer.uint32(42).fork()).join();
@@ -1903,7 +2139,10 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
               break;
             }
 
-            message.audienceClientIds.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.audienceClientIds!.push(el);
+            }
             continue;
           }
           case 5: {
@@ -2006,7 +2245,7 @@ function createBaseValidateSessionResponse(): ValidateSessionResponse {
 
 export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
   encode(message: ValidateSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.outcome !== 0) {
+    if (message.outcome !== undefined && message.outcome !== 0) {
       writer.uint32(8).int32(message.outcome);
     }
     if (message.session !== undefined) {
@@ -2021,13 +2260,13 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     if (message.validFor !== undefined) {
       Duration.encode(message.validFor, writer.uint32(42).fork()).join();
     }
-    if (message.superseded !== false) {
+    if (message.superseded !== undefined && message.superseded !== false) {
       writer.uint32(48).bool(message.superseded);
     }
     if (message.authenticationAge !== undefined) {
       Duration.encode(message.authenticationAge, writer.uint32(58).fork()).join();
     }
-    if (message.cacheable !== false) {
+    if (message.cacheable !== undefined && message.cacheable !== false) {
       writer.uint32(64).bool(message.cacheable);
     }
     if (message.maxStaleness !== undefined) {
@@ -2036,8 +2275,10 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     if (message.ended !== undefined) {
       SessionEnd.encode(message.ended, writer.uint32(82).fork()).join();
     }
-    for (const v of message.bindingWarnings) {
-      writer.uint32(90).string(v!);
+    if (message.bindingWarnings !== undefined && message.bindingWarnings.length !== 0) {
+      for (const v of message.bindingWarnings) {
+        writer.uint32(90).string(v!);
+      }
     }
     if (message.tokenFamily !== undefined) {
       Revision.encode(message.tokenFamily, writer.uint32(98).fork()).join();
@@ -2146,7 +2387,10 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
               break;
             }
 
-            message.bindingWarnings.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.bindingWarnings!.push(el);
+            }
             continue;
           }
           case 12: {
@@ -2221,8 +2465,10 @@ function createBaseBatchValidateSessionsRequest(): BatchValidateSessionsRequest 
 
 export const BatchValidateSessionsRequest: MessageFns<BatchValidateSessionsRequest> = {
   encode(message: BatchValidateSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.items) {
-      ValidateSessionRequest.encode(v!, writer.uint32(10).fork()).join();
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        ValidateSessionRequest.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -2245,7 +2491,10 @@ export const BatchValidateSessionsRequest: MessageFns<BatchValidateSessionsReque
               break;
             }
 
-            message.items.push(ValidateSessionRequest.decode(reader, reader.uint32()));
+            const el = ValidateSessionRequest.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
             continue;
           }
         }
@@ -2276,8 +2525,10 @@ function createBaseBatchValidateSessionsResponse(): BatchValidateSessionsRespons
 
 export const BatchValidateSessionsResponse: MessageFns<BatchValidateSessionsResponse> = {
   encode(message: BatchValidateSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.items) {
-      BatchValidateSessionsResponse_Item.encode(v!, writer.uint32(10).fork()).join();
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        BatchValidateSessionsResponse_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -2300,7 +2551,10 @@ export const BatchValidateSessionsResponse: MessageFns<BatchValidateSessionsResp
               break;
             }
 
-            message.items.push(BatchValidateSessionsResponse_Item.decode(reader, reader.uint32()));
+            const el = BatchValidateSessionsResponse_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
             continue;
           }
         }
@@ -2412,8 +2666,10 @@ function createBaseTouchSessionsRequest(): TouchSessionsRequest {
 
 export const TouchSessionsRequest: MessageFns<TouchSessionsRequest> = {
   encode(message: TouchSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.items) {
-      TouchSessionsRequest_Item.encode(v!, writer.uint32(10).fork()).join();
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        TouchSessionsRequest_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -2436,7 +2692,10 @@ export const TouchSessionsRequest: MessageFns<TouchSessionsRequest> = {
               break;
             }
 
-            message.items.push(TouchSessionsRequest_Item.decode(reader, reader.uint32()));
+            const el = TouchSessionsRequest_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
             continue;
           }
         }
@@ -2467,16 +2726,16 @@ function createBaseTouchSessionsRequest_Item(): TouchSessionsRequest_Item {
 
 export const TouchSessionsRequest_Item: MessageFns<TouchSessionsRequest_Item> = {
   encode(message: TouchSessionsRequest_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(10).string(message.sessionId);
     }
-    if (message.tokenSha256.length !== 0) {
+    if (message.tokenSha256 !== undefined && message.tokenSha256.length !== 0) {
       writer.uint32(18).bytes(message.tokenSha256);
     }
     if (message.idleFor !== undefined) {
       Duration.encode(message.idleFor, writer.uint32(26).fork()).join();
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(34).string(message.tenantId);
     }
     return writer;
@@ -2560,7 +2819,7 @@ function createBaseTouchSessionsResponse(): TouchSessionsResponse {
 
 export const TouchSessionsResponse: MessageFns<TouchSessionsResponse> = {
   encode(message: TouchSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.outcomes.length !== 0) {
+    if (message.outcomes !== undefined && message.outcomes.length !== 0) {
       writer.uint32(10).fork();
       for (const v of message.outcomes) {
         writer.int32(v);
@@ -2585,7 +2844,7 @@ export const TouchSessionsResponse: MessageFns<TouchSessionsResponse> = {
         switch (tag >>> 3) {
           case 1: {
             if (tag === 8) {
-              message.outcomes.push(reader.int32() as any);
+              message.outcomes!.push(reader.int32() as any);
 
               continue;
             }
@@ -2593,7 +2852,7 @@ export const TouchSessionsResponse: MessageFns<TouchSessionsResponse> = {
             if (tag === 10) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.outcomes.push(reader.int32() as any);
+                message.outcomes!.push(reader.int32() as any);
               }
 
               continue;
@@ -2629,17 +2888,21 @@ function createBaseReportRefusalsRequest(): ReportRefusalsRequest {
 
 export const ReportRefusalsRequest: MessageFns<ReportRefusalsRequest> = {
   encode(message: ReportRefusalsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    for (const v of message.items) {
-      ReportRefusalsRequest_Item.encode(v!, writer.uint32(18).fork()).join();
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        ReportRefusalsRequest_Item.encode(v!, writer.uint32(18).fork()).join();
+      }
     }
-    if (message.omitted !== 0) {
+    if (message.omitted !== undefined && message.omitted !== 0) {
       writer.uint32(24).uint32(message.omitted);
     }
-    for (const v of message.counts) {
-      ReportRefusalsRequest_OutcomeCount.encode(v!, writer.uint32(34).fork()).join();
+    if (message.counts !== undefined && message.counts.length !== 0) {
+      for (const v of message.counts) {
+        ReportRefusalsRequest_OutcomeCount.encode(v!, writer.uint32(34).fork()).join();
+      }
     }
     return writer;
   },
@@ -2670,7 +2933,10 @@ export const ReportRefusalsRequest: MessageFns<ReportRefusalsRequest> = {
               break;
             }
 
-            message.items.push(ReportRefusalsRequest_Item.decode(reader, reader.uint32()));
+            const el = ReportRefusalsRequest_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
             continue;
           }
           case 3: {
@@ -2686,7 +2952,10 @@ export const ReportRefusalsRequest: MessageFns<ReportRefusalsRequest> = {
               break;
             }
 
-            message.counts.push(ReportRefusalsRequest_OutcomeCount.decode(reader, reader.uint32()));
+            const el = ReportRefusalsRequest_OutcomeCount.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.counts!.push(el);
+            }
             continue;
           }
         }
@@ -2720,17 +2989,19 @@ function createBaseReportRefusalsRequest_Item(): ReportRefusalsRequest_Item {
 
 export const ReportRefusalsRequest_Item: MessageFns<ReportRefusalsRequest_Item> = {
   encode(message: ReportRefusalsRequest_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(10).string(message.sessionId);
     }
-    if (message.outcome !== 0) {
+    if (message.outcome !== undefined && message.outcome !== 0) {
       writer.uint32(16).int32(message.outcome);
     }
-    if (message.count !== 0) {
+    if (message.count !== undefined && message.count !== 0) {
       writer.uint32(24).uint32(message.count);
     }
-    for (const v of message.bindingFields) {
-      writer.uint32(34).string(v!);
+    if (message.bindingFields !== undefined && message.bindingFields.length !== 0) {
+      for (const v of message.bindingFields) {
+        writer.uint32(34).string(v!);
+      }
     }
     return writer;
   },
@@ -2777,7 +3048,10 @@ export const ReportRefusalsRequest_Item: MessageFns<ReportRefusalsRequest_Item> 
               break;
             }
 
-            message.bindingFields.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.bindingFields!.push(el);
+            }
             continue;
           }
         }
@@ -2811,10 +3085,10 @@ function createBaseReportRefusalsRequest_OutcomeCount(): ReportRefusalsRequest_O
 
 export const ReportRefusalsRequest_OutcomeCount: MessageFns<ReportRefusalsRequest_OutcomeCount> = {
   encode(message: ReportRefusalsRequest_OutcomeCount, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.outcome !== 0) {
+    if (message.outcome !== undefined && message.outcome !== 0) {
       writer.uint32(8).int32(message.outcome);
     }
-    if (message.count !== 0) {
+    if (message.count !== undefined && message.count !== 0) {
       writer.uint32(16).uint32(message.count);
     }
     return writer;
@@ -2928,22 +3202,24 @@ function createBaseGetSessionRequest(): GetSessionRequest {
 
 export const GetSessionRequest: MessageFns<GetSessionRequest> = {
   encode(message: GetSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(10).string(message.sessionId);
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(18).string(message.tenantId);
     }
     if (message.subject !== undefined) {
       writer.uint32(26).string(message.subject);
     }
-    for (const v of message.attributeKeys) {
-      writer.uint32(34).string(v!);
+    if (message.attributeKeys !== undefined && message.attributeKeys.length !== 0) {
+      for (const v of message.attributeKeys) {
+        writer.uint32(34).string(v!);
+      }
     }
-    if (message.attributePrefix !== "") {
+    if (message.attributePrefix !== undefined && message.attributePrefix !== "") {
       writer.uint32(42).string(message.attributePrefix);
     }
-    if (message.includeHistory !== false) {
+    if (message.includeHistory !== undefined && message.includeHistory !== false) {
       writer.uint32(48).bool(message.includeHistory);
     }
     return writer;
@@ -2991,7 +3267,10 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
               break;
             }
 
-            message.attributeKeys.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.attributeKeys!.push(el);
+            }
             continue;
           }
           case 5: {
@@ -3131,7 +3410,7 @@ export const SessionUsage: MessageFns<SessionUsage> = {
     if (message.age !== undefined) {
       Duration.encode(message.age, writer.uint32(10).fork()).join();
     }
-    if (message.recordedUses !== 0n) {
+    if (message.recordedUses !== undefined && message.recordedUses !== 0n) {
       if (BigInt.asUintN(64, message.recordedUses) !== message.recordedUses) {
         throw new globalThis.Error("value provided for field message.recordedUses of type uint64 too large");
       }
@@ -3200,8 +3479,10 @@ function createBaseAttributeHistory(): AttributeHistory {
 
 export const AttributeHistory: MessageFns<AttributeHistory> = {
   encode(message: AttributeHistory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.entries) {
-      AttributeHistory_Entry.encode(v!, writer.uint32(10).fork()).join();
+    if (message.entries !== undefined && message.entries.length !== 0) {
+      for (const v of message.entries) {
+        AttributeHistory_Entry.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -3224,7 +3505,10 @@ export const AttributeHistory: MessageFns<AttributeHistory> = {
               break;
             }
 
-            message.entries.push(AttributeHistory_Entry.decode(reader, reader.uint32()));
+            const el = AttributeHistory_Entry.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.entries!.push(el);
+            }
             continue;
           }
         }
@@ -3255,7 +3539,7 @@ function createBaseAttributeHistory_Entry(): AttributeHistory_Entry {
 
 export const AttributeHistory_Entry: MessageFns<AttributeHistory_Entry> = {
   encode(message: AttributeHistory_Entry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.version !== 0n) {
+    if (message.version !== undefined && message.version !== 0n) {
       if (BigInt.asUintN(64, message.version) !== message.version) {
         throw new globalThis.Error("value provided for field message.version of type uint64 too large");
       }
@@ -3264,7 +3548,7 @@ export const AttributeHistory_Entry: MessageFns<AttributeHistory_Entry> = {
     if (message.updatedAt !== undefined) {
       Timestamp.encode(message.updatedAt, writer.uint32(18).fork()).join();
     }
-    message.attributes.forEach((value, key) => {
+    (message.attributes || new Map()).forEach((value, key) => {
       AttributeHistory_Entry_AttributesEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
     });
     return writer;
@@ -3306,7 +3590,7 @@ export const AttributeHistory_Entry: MessageFns<AttributeHistory_Entry> = {
 
             const entry3 = AttributeHistory_Entry_AttributesEntry.decode(reader, reader.uint32());
             if (entry3.value !== undefined) {
-              message.attributes.set(entry3.key, entry3.value);
+              message.attributes!.set(entry3.key, entry3.value);
             }
             continue;
           }
@@ -3417,19 +3701,19 @@ function createBaseListSessionsRequest(): ListSessionsRequest {
 
 export const ListSessionsRequest: MessageFns<ListSessionsRequest> = {
   encode(message: ListSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(18).string(message.subject);
     }
-    if (message.pageSize !== 0) {
+    if (message.pageSize !== undefined && message.pageSize !== 0) {
       writer.uint32(24).uint32(message.pageSize);
     }
-    if (message.pageToken !== "") {
+    if (message.pageToken !== undefined && message.pageToken !== "") {
       writer.uint32(34).string(message.pageToken);
     }
-    if (message.deviceId !== "") {
+    if (message.deviceId !== undefined && message.deviceId !== "") {
       writer.uint32(42).string(message.deviceId);
     }
     return writer;
@@ -3520,10 +3804,12 @@ function createBaseListSessionsResponse(): ListSessionsResponse {
 
 export const ListSessionsResponse: MessageFns<ListSessionsResponse> = {
   encode(message: ListSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.sessions) {
-      Session.encode(v!, writer.uint32(10).fork()).join();
+    if (message.sessions !== undefined && message.sessions.length !== 0) {
+      for (const v of message.sessions) {
+        Session.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
-    if (message.nextPageToken !== "") {
+    if (message.nextPageToken !== undefined && message.nextPageToken !== "") {
       writer.uint32(18).string(message.nextPageToken);
     }
     return writer;
@@ -3547,7 +3833,10 @@ export const ListSessionsResponse: MessageFns<ListSessionsResponse> = {
               break;
             }
 
-            message.sessions.push(Session.decode(reader, reader.uint32()));
+            const el = Session.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.sessions!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -3597,14 +3886,16 @@ function createBaseUpdateSessionRequest(): UpdateSessionRequest {
 
 export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
   encode(message: UpdateSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(10).string(message.sessionId);
     }
-    message.set.forEach((value, key) => {
+    (message.set || new Map()).forEach((value, key) => {
       UpdateSessionRequest_SetEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
     });
-    for (const v of message.remove) {
-      writer.uint32(26).string(v!);
+    if (message.remove !== undefined && message.remove.length !== 0) {
+      for (const v of message.remove) {
+        writer.uint32(26).string(v!);
+      }
     }
     if (message.expectedVersion !== undefined) {
       if (BigInt.asUintN(64, message.expectedVersion) !== message.expectedVersion) {
@@ -3612,19 +3903,19 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
       }
       writer.uint32(32).uint64(message.expectedVersion);
     }
-    if (message.invalidateCaches !== false) {
+    if (message.invalidateCaches !== undefined && message.invalidateCaches !== false) {
       writer.uint32(40).bool(message.invalidateCaches);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(50).string(message.requestId);
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(58).string(message.tenantId);
     }
     if (message.subject !== undefined) {
       writer.uint32(66).string(message.subject);
     }
-    if (message.ownedSessionId !== "") {
+    if (message.ownedSessionId !== undefined && message.ownedSessionId !== "") {
       writer.uint32(74).string(message.ownedSessionId);
     }
     return writer;
@@ -3658,7 +3949,7 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
 
             const entry2 = UpdateSessionRequest_SetEntry.decode(reader, reader.uint32());
             if (entry2.value !== undefined) {
-              message.set.set(entry2.key, entry2.value);
+              message.set!.set(entry2.key, entry2.value);
             }
             continue;
           }
@@ -3667,7 +3958,10 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
               break;
             }
 
-            message.remove.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.remove!.push(el);
+            }
             continue;
           }
           case 4: {
@@ -3914,31 +4208,33 @@ function createBaseRotateSessionRequest(): RotateSessionRequest {
 
 export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
   encode(message: RotateSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.token !== "") {
+    if (message.token !== undefined && message.token !== "") {
       writer.uint32(10).string(message.token);
     }
-    if (message.trigger !== 0) {
+    if (message.trigger !== undefined && message.trigger !== 0) {
       writer.uint32(16).int32(message.trigger);
     }
-    if (message.bindSubject !== "") {
+    if (message.bindSubject !== undefined && message.bindSubject !== "") {
       writer.uint32(26).string(message.bindSubject);
     }
-    if (message.aal !== 0) {
+    if (message.aal !== undefined && message.aal !== 0) {
       writer.uint32(32).uint32(message.aal);
     }
-    for (const v of message.amr) {
-      writer.uint32(42).string(v!);
+    if (message.amr !== undefined && message.amr.length !== 0) {
+      for (const v of message.amr) {
+        writer.uint32(42).string(v!);
+      }
     }
     if (message.authenticatedAt !== undefined) {
       Timestamp.encode(message.authenticatedAt, writer.uint32(50).fork()).join();
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(58).string(message.requestId);
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(66).string(message.tenantId);
     }
-    if (message.policy !== "") {
+    if (message.policy !== undefined && message.policy !== "") {
       writer.uint32(74).string(message.policy);
     }
     if (message.lifetime !== undefined) {
@@ -4000,7 +4296,10 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
               break;
             }
 
-            message.amr.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.amr!.push(el);
+            }
             continue;
           }
           case 6: {
@@ -4104,16 +4403,16 @@ function createBaseRotateSessionResponse(): RotateSessionResponse {
 
 export const RotateSessionResponse: MessageFns<RotateSessionResponse> = {
   encode(message: RotateSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.outcome !== 0) {
+    if (message.outcome !== undefined && message.outcome !== 0) {
       writer.uint32(8).int32(message.outcome);
     }
     if (message.session !== undefined) {
       Session.encode(message.session, writer.uint32(18).fork()).join();
     }
-    if (message.token !== "") {
+    if (message.token !== undefined && message.token !== "") {
       writer.uint32(26).string(message.token);
     }
-    if (message.recoveryToken !== "") {
+    if (message.recoveryToken !== undefined && message.recoveryToken !== "") {
       writer.uint32(34).string(message.recoveryToken);
     }
     if (message.previousValidFor !== undefined) {
@@ -4274,25 +4573,25 @@ export const RevokeSessionRequest: MessageFns<RevokeSessionRequest> = {
         writer.uint32(90).string(message.target.value);
         break;
     }
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(24).int32(message.reason);
     }
-    if (message.initiatingEntity !== 0) {
+    if (message.initiatingEntity !== undefined && message.initiatingEntity !== 0) {
       writer.uint32(32).int32(message.initiatingEntity);
     }
-    if (message.reasonAdmin !== "") {
+    if (message.reasonAdmin !== undefined && message.reasonAdmin !== "") {
       writer.uint32(42).string(message.reasonAdmin);
     }
-    if (message.reasonUser !== "") {
+    if (message.reasonUser !== undefined && message.reasonUser !== "") {
       writer.uint32(50).string(message.reasonUser);
     }
-    if (message.propagation !== 0) {
+    if (message.propagation !== undefined && message.propagation !== 0) {
       writer.uint32(56).int32(message.propagation);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(66).string(message.requestId);
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(74).string(message.tenantId);
     }
     if (message.subject !== undefined) {
@@ -4464,22 +4763,22 @@ function createBaseRevokeSessionResponse(): RevokeSessionResponse {
 
 export const RevokeSessionResponse: MessageFns<RevokeSessionResponse> = {
   encode(message: RevokeSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.found !== false) {
+    if (message.found !== undefined && message.found !== false) {
       writer.uint32(8).bool(message.found);
     }
-    if (message.alreadyRevoked !== false) {
+    if (message.alreadyRevoked !== undefined && message.alreadyRevoked !== false) {
       writer.uint32(16).bool(message.alreadyRevoked);
     }
     if (message.revision !== undefined) {
       Revision.encode(message.revision, writer.uint32(26).fork()).join();
     }
-    if (message.achieved !== 0) {
+    if (message.achieved !== undefined && message.achieved !== 0) {
       writer.uint32(32).int32(message.achieved);
     }
     if (message.effectiveWithin !== undefined) {
       Duration.encode(message.effectiveWithin, writer.uint32(42).fork()).join();
     }
-    if (message.recoveredSessionId !== "") {
+    if (message.recoveredSessionId !== undefined && message.recoveredSessionId !== "") {
       writer.uint32(50).string(message.recoveredSessionId);
     }
     return writer;
@@ -4593,10 +4892,10 @@ function createBaseRevokeSubjectSessionsRequest(): RevokeSubjectSessionsRequest 
 
 export const RevokeSubjectSessionsRequest: MessageFns<RevokeSubjectSessionsRequest> = {
   encode(message: RevokeSubjectSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(18).string(message.subject);
     }
     switch (message.scope?.$case) {
@@ -4607,22 +4906,22 @@ export const RevokeSubjectSessionsRequest: MessageFns<RevokeSubjectSessionsReque
         writer.uint32(34).string(message.scope.value);
         break;
     }
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(40).int32(message.reason);
     }
-    if (message.initiatingEntity !== 0) {
+    if (message.initiatingEntity !== undefined && message.initiatingEntity !== 0) {
       writer.uint32(48).int32(message.initiatingEntity);
     }
-    if (message.reasonAdmin !== "") {
+    if (message.reasonAdmin !== undefined && message.reasonAdmin !== "") {
       writer.uint32(58).string(message.reasonAdmin);
     }
-    if (message.reasonUser !== "") {
+    if (message.reasonUser !== undefined && message.reasonUser !== "") {
       writer.uint32(66).string(message.reasonUser);
     }
-    if (message.propagation !== 0) {
+    if (message.propagation !== undefined && message.propagation !== 0) {
       writer.uint32(72).int32(message.propagation);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(82).string(message.requestId);
     }
     return writer;
@@ -4770,7 +5069,7 @@ function createBaseRevokeSubjectSessionsResponse(): RevokeSubjectSessionsRespons
 
 export const RevokeSubjectSessionsResponse: MessageFns<RevokeSubjectSessionsResponse> = {
   encode(message: RevokeSubjectSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.revokedCountEstimate !== 0n) {
+    if (message.revokedCountEstimate !== undefined && message.revokedCountEstimate !== 0n) {
       if (BigInt.asUintN(64, message.revokedCountEstimate) !== message.revokedCountEstimate) {
         throw new globalThis.Error("value provided for field message.revokedCountEstimate of type uint64 too large");
       }
@@ -4779,7 +5078,7 @@ export const RevokeSubjectSessionsResponse: MessageFns<RevokeSubjectSessionsResp
     if (message.revision !== undefined) {
       Revision.encode(message.revision, writer.uint32(18).fork()).join();
     }
-    if (message.achieved !== 0) {
+    if (message.achieved !== undefined && message.achieved !== 0) {
       writer.uint32(24).int32(message.achieved);
     }
     if (message.effectiveWithin !== undefined) {
@@ -4881,34 +5180,34 @@ function createBaseRevokeTenantSessionsRequest(): RevokeTenantSessionsRequest {
 
 export const RevokeTenantSessionsRequest: MessageFns<RevokeTenantSessionsRequest> = {
   encode(message: RevokeTenantSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.clientId !== "") {
+    if (message.clientId !== undefined && message.clientId !== "") {
       writer.uint32(18).string(message.clientId);
     }
     if (message.createdBefore !== undefined) {
       Timestamp.encode(message.createdBefore, writer.uint32(26).fork()).join();
     }
-    if (message.dryRun !== false) {
+    if (message.dryRun !== undefined && message.dryRun !== false) {
       writer.uint32(32).bool(message.dryRun);
     }
-    if (message.reason !== 0) {
+    if (message.reason !== undefined && message.reason !== 0) {
       writer.uint32(40).int32(message.reason);
     }
-    if (message.initiatingEntity !== 0) {
+    if (message.initiatingEntity !== undefined && message.initiatingEntity !== 0) {
       writer.uint32(48).int32(message.initiatingEntity);
     }
-    if (message.reasonAdmin !== "") {
+    if (message.reasonAdmin !== undefined && message.reasonAdmin !== "") {
       writer.uint32(58).string(message.reasonAdmin);
     }
-    if (message.reasonUser !== "") {
+    if (message.reasonUser !== undefined && message.reasonUser !== "") {
       writer.uint32(66).string(message.reasonUser);
     }
-    if (message.propagation !== 0) {
+    if (message.propagation !== undefined && message.propagation !== 0) {
       writer.uint32(72).int32(message.propagation);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(82).string(message.requestId);
     }
     return writer;
@@ -5046,22 +5345,24 @@ function createBaseRevokeTenantSessionsResponse(): RevokeTenantSessionsResponse 
 
 export const RevokeTenantSessionsResponse: MessageFns<RevokeTenantSessionsResponse> = {
   encode(message: RevokeTenantSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.matchedEstimate !== 0n) {
+    if (message.matchedEstimate !== undefined && message.matchedEstimate !== 0n) {
       if (BigInt.asUintN(64, message.matchedEstimate) !== message.matchedEstimate) {
         throw new globalThis.Error("value provided for field message.matchedEstimate of type uint64 too large");
       }
       writer.uint32(8).uint64(message.matchedEstimate);
     }
-    for (const v of message.revisions) {
-      Revision.encode(v!, writer.uint32(18).fork()).join();
+    if (message.revisions !== undefined && message.revisions.length !== 0) {
+      for (const v of message.revisions) {
+        Revision.encode(v!, writer.uint32(18).fork()).join();
+      }
     }
-    if (message.achieved !== 0) {
+    if (message.achieved !== undefined && message.achieved !== 0) {
       writer.uint32(24).int32(message.achieved);
     }
     if (message.effectiveWithin !== undefined) {
       Duration.encode(message.effectiveWithin, writer.uint32(34).fork()).join();
     }
-    if (message.sampled !== false) {
+    if (message.sampled !== undefined && message.sampled !== false) {
       writer.uint32(40).bool(message.sampled);
     }
     return writer;
@@ -5093,7 +5394,10 @@ export const RevokeTenantSessionsResponse: MessageFns<RevokeTenantSessionsRespon
               break;
             }
 
-            message.revisions.push(Revision.decode(reader, reader.uint32()));
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.revisions!.push(el);
+            }
             continue;
           }
           case 3: {
@@ -5156,16 +5460,16 @@ function createBaseRecoverSessionRequest(): RecoverSessionRequest {
 
 export const RecoverSessionRequest: MessageFns<RecoverSessionRequest> = {
   encode(message: RecoverSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.recoveryToken !== "") {
+    if (message.recoveryToken !== undefined && message.recoveryToken !== "") {
       writer.uint32(10).string(message.recoveryToken);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(18).string(message.requestId);
     }
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(26).string(message.tenantId);
     }
-    if (message.restoreVersion !== 0n) {
+    if (message.restoreVersion !== undefined && message.restoreVersion !== 0n) {
       if (BigInt.asUintN(64, message.restoreVersion) !== message.restoreVersion) {
         throw new globalThis.Error("value provided for field message.restoreVersion of type uint64 too large");
       }
@@ -5261,28 +5565,30 @@ function createBaseRecoverSessionResponse(): RecoverSessionResponse {
 
 export const RecoverSessionResponse: MessageFns<RecoverSessionResponse> = {
   encode(message: RecoverSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.outcome !== 0) {
+    if (message.outcome !== undefined && message.outcome !== 0) {
       writer.uint32(8).int32(message.outcome);
     }
     if (message.session !== undefined) {
       Session.encode(message.session, writer.uint32(18).fork()).join();
     }
-    if (message.token !== "") {
+    if (message.token !== undefined && message.token !== "") {
       writer.uint32(26).string(message.token);
     }
     if (message.revision !== undefined) {
       Revision.encode(message.revision, writer.uint32(34).fork()).join();
     }
-    if (message.recoveryToken !== "") {
+    if (message.recoveryToken !== undefined && message.recoveryToken !== "") {
       writer.uint32(42).string(message.recoveryToken);
     }
-    for (const v of message.evicted) {
-      writer.uint32(50).string(v!);
+    if (message.evicted !== undefined && message.evicted.length !== 0) {
+      for (const v of message.evicted) {
+        writer.uint32(50).string(v!);
+      }
     }
     if (message.ended !== undefined) {
       SessionEnd.encode(message.ended, writer.uint32(58).fork()).join();
     }
-    if (message.restoredVersion !== 0n) {
+    if (message.restoredVersion !== undefined && message.restoredVersion !== 0n) {
       if (BigInt.asUintN(64, message.restoredVersion) !== message.restoredVersion) {
         throw new globalThis.Error("value provided for field message.restoredVersion of type uint64 too large");
       }
@@ -5349,7 +5655,10 @@ export const RecoverSessionResponse: MessageFns<RecoverSessionResponse> = {
               break;
             }
 
-            message.evicted.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.evicted!.push(el);
+            }
             continue;
           }
           case 7: {
@@ -5411,7 +5720,7 @@ function createBaseForeignSession(): ForeignSession {
 
 export const ForeignSession: MessageFns<ForeignSession> = {
   encode(message: ForeignSession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.foreignId !== "") {
+    if (message.foreignId !== undefined && message.foreignId !== "") {
       writer.uint32(10).string(message.foreignId);
     }
     if (message.session !== undefined) {
@@ -5494,13 +5803,15 @@ function createBaseImportSessionsRequest(): ImportSessionsRequest {
 
 export const ImportSessionsRequest: MessageFns<ImportSessionsRequest> = {
   encode(message: ImportSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    for (const v of message.items) {
-      ForeignSession.encode(v!, writer.uint32(18).fork()).join();
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        ForeignSession.encode(v!, writer.uint32(18).fork()).join();
+      }
     }
-    if (message.dryRun !== false) {
+    if (message.dryRun !== undefined && message.dryRun !== false) {
       writer.uint32(24).bool(message.dryRun);
     }
     return writer;
@@ -5532,7 +5843,10 @@ export const ImportSessionsRequest: MessageFns<ImportSessionsRequest> = {
               break;
             }
 
-            message.items.push(ForeignSession.decode(reader, reader.uint32()));
+            const el = ForeignSession.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
             continue;
           }
           case 3: {
@@ -5573,16 +5887,16 @@ function createBaseImportResult(): ImportResult {
 
 export const ImportResult: MessageFns<ImportResult> = {
   encode(message: ImportResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.outcome !== 0) {
+    if (message.outcome !== undefined && message.outcome !== 0) {
       writer.uint32(8).int32(message.outcome);
     }
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(18).string(message.sessionId);
     }
     if (message.error !== undefined) {
       Status.encode(message.error, writer.uint32(26).fork()).join();
     }
-    if (message.shortened !== false) {
+    if (message.shortened !== undefined && message.shortened !== false) {
       writer.uint32(32).bool(message.shortened);
     }
     return writer;
@@ -5666,8 +5980,10 @@ function createBaseImportSessionsResponse(): ImportSessionsResponse {
 
 export const ImportSessionsResponse: MessageFns<ImportSessionsResponse> = {
   encode(message: ImportSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.results) {
-      ImportResult.encode(v!, writer.uint32(10).fork()).join();
+    if (message.results !== undefined && message.results.length !== 0) {
+      for (const v of message.results) {
+        ImportResult.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -5690,7 +6006,10 @@ export const ImportSessionsResponse: MessageFns<ImportSessionsResponse> = {
               break;
             }
 
-            message.results.push(ImportResult.decode(reader, reader.uint32()));
+            const el = ImportResult.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.results!.push(el);
+            }
             continue;
           }
         }
@@ -5721,13 +6040,13 @@ function createBaseExchangeSessionRequest(): ExchangeSessionRequest {
 
 export const ExchangeSessionRequest: MessageFns<ExchangeSessionRequest> = {
   encode(message: ExchangeSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.foreignId !== "") {
+    if (message.foreignId !== undefined && message.foreignId !== "") {
       writer.uint32(18).string(message.foreignId);
     }
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(26).string(message.requestId);
     }
     return writer;
@@ -5803,7 +6122,7 @@ export const ExchangeSessionResponse: MessageFns<ExchangeSessionResponse> = {
     if (message.rotation !== undefined) {
       RotateSessionResponse.encode(message.rotation, writer.uint32(10).fork()).join();
     }
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(18).string(message.sessionId);
     }
     return writer;
@@ -5869,10 +6188,10 @@ function createBaseRevokeImportedSessionRequest(): RevokeImportedSessionRequest 
 
 export const RevokeImportedSessionRequest: MessageFns<RevokeImportedSessionRequest> = {
   encode(message: RevokeImportedSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tenantId !== "") {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
       writer.uint32(10).string(message.tenantId);
     }
-    if (message.foreignId !== "") {
+    if (message.foreignId !== undefined && message.foreignId !== "") {
       writer.uint32(18).string(message.foreignId);
     }
     return writer;
@@ -5939,7 +6258,7 @@ export const RevokeImportedSessionResponse: MessageFns<RevokeImportedSessionResp
     if (message.revocation !== undefined) {
       RevokeSessionResponse.encode(message.revocation, writer.uint32(10).fork()).join();
     }
-    if (message.sessionId !== "") {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
       writer.uint32(18).string(message.sessionId);
     }
     return writer;

@@ -42,7 +42,9 @@ export interface ErrorInfo {
    * regular expression of `[A-Z][A-Z0-9_]+[A-Z0-9]`, which represents
    * UPPER_SNAKE_CASE.
    */
-  reason: string;
+  reason?:
+    | string
+    | undefined;
   /**
    * The logical grouping to which the "reason" belongs. The error domain
    * is typically the registered service name of the tool or product that
@@ -51,7 +53,9 @@ export interface ErrorInfo {
    * globally unique value that identifies the infrastructure. For Google API
    * infrastructure, the error domain is "googleapis.com".
    */
-  domain: string;
+  domain?:
+    | string
+    | undefined;
   /**
    * Additional structured details about this error.
    *
@@ -63,7 +67,7 @@ export interface ErrorInfo {
    * `{"instanceLimitPerRequest": "100"}`, if the client exceeds the number of
    * instances that can be created in a single (batch) request.
    */
-  metadata: Map<string, string>;
+  metadata?: Map<string, string> | undefined;
 }
 
 export interface ErrorInfo_MetadataEntry {
@@ -88,15 +92,17 @@ export interface ErrorInfo_MetadataEntry {
  */
 export interface RetryInfo {
   /** Clients should wait at least this long between retrying the same request. */
-  retryDelay: Duration | undefined;
+  retryDelay?: Duration | undefined;
 }
 
 /** Describes additional debugging info. */
 export interface DebugInfo {
   /** The stack trace entries indicating where the error occurred. */
-  stackEntries: string[];
+  stackEntries?:
+    | string[]
+    | undefined;
   /** Additional debugging information provided by the server. */
-  detail: string;
+  detail?: string | undefined;
 }
 
 /**
@@ -114,7 +120,7 @@ export interface DebugInfo {
  */
 export interface QuotaFailure {
   /** Describes all quota violations. */
-  violations: QuotaFailure_Violation[];
+  violations?: QuotaFailure_Violation[] | undefined;
 }
 
 /**
@@ -127,7 +133,9 @@ export interface QuotaFailure_Violation {
    * For example, "clientip:<ip address of client>" or "project:<Google
    * developer project id>".
    */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /**
    * A description of how the quota check failed. Clients can use this
    * description to find more about the quota configuration in the service's
@@ -137,7 +145,9 @@ export interface QuotaFailure_Violation {
    * For example: "Service disabled" or "Daily Limit for read operations
    * exceeded".
    */
-  description: string;
+  description?:
+    | string
+    | undefined;
   /**
    * The API Service from which the `QuotaFailure.Violation` orginates. In
    * some cases, Quota issues originate from an API Service other than the one
@@ -153,7 +163,9 @@ export interface QuotaFailure_Violation {
    * API (compute.googleapis.com), this field would be
    * "compute.googleapis.com".
    */
-  apiService: string;
+  apiService?:
+    | string
+    | undefined;
   /**
    * The metric of the violated quota. A quota metric is a named counter to
    * measure usage, such as API requests or CPUs. When an activity occurs in a
@@ -163,14 +175,18 @@ export interface QuotaFailure_Violation {
    * For example, "compute.googleapis.com/cpus_per_vm_family",
    * "storage.googleapis.com/internet_egress_bandwidth".
    */
-  quotaMetric: string;
+  quotaMetric?:
+    | string
+    | undefined;
   /**
    * The id of the violated quota. Also know as "limit name", this is the
    * unique identifier of a quota in the context of an API service.
    *
    * For example, "CPUS-PER-VM-FAMILY-per-project-region".
    */
-  quotaId: string;
+  quotaId?:
+    | string
+    | undefined;
   /**
    * The dimensions of the violated quota. Every non-global quota is enforced
    * on a set of dimensions. While quota metric defines what to count, the
@@ -189,7 +205,9 @@ export interface QuotaFailure_Violation {
    * When a quota is enforced globally, the quota_dimensions would always be
    * empty.
    */
-  quotaDimensions: Map<string, string>;
+  quotaDimensions?:
+    | Map<string, string>
+    | undefined;
   /**
    * The enforced quota value at the time of the `QuotaFailure`.
    *
@@ -197,7 +215,9 @@ export interface QuotaFailure_Violation {
    * `QuotaFailure` on the number of CPUs is "10", then the value of this
    * field would reflect this quantity.
    */
-  quotaValue: bigint;
+  quotaValue?:
+    | bigint
+    | undefined;
   /**
    * The new quota value being rolled out at the time of the violation. At the
    * completion of the rollout, this value will be enforced in place of
@@ -225,7 +245,7 @@ export interface QuotaFailure_Violation_QuotaDimensionsEntry {
  */
 export interface PreconditionFailure {
   /** Describes all precondition violations. */
-  violations: PreconditionFailure_Violation[];
+  violations?: PreconditionFailure_Violation[] | undefined;
 }
 
 /** A message type used to describe a single precondition failure. */
@@ -235,20 +255,24 @@ export interface PreconditionFailure_Violation {
    * enum type to define the supported precondition violation subjects. For
    * example, "TOS" for "Terms of Service violation".
    */
-  type: string;
+  type?:
+    | string
+    | undefined;
   /**
    * The subject, relative to the type, that failed.
    * For example, "google.com/cloud" relative to the "TOS" type would indicate
    * which terms of service is being referenced.
    */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /**
    * A description of how the precondition failed. Developers can use this
    * description to understand how to fix the failure.
    *
    * For example: "Terms of service not accepted".
    */
-  description: string;
+  description?: string | undefined;
 }
 
 /**
@@ -257,7 +281,7 @@ export interface PreconditionFailure_Violation {
  */
 export interface BadRequest {
   /** Describes all violations in a client request. */
-  fieldViolations: BadRequest_FieldViolation[];
+  fieldViolations?: BadRequest_FieldViolation[] | undefined;
 }
 
 /** A message type used to describe a single bad request field. */
@@ -301,9 +325,13 @@ export interface BadRequest_FieldViolation {
    * * `emailAddresses[2].type[1]` for a violation in the second `type`
    *   value in the third `emailAddresses` message.
    */
-  field: string;
+  field?:
+    | string
+    | undefined;
   /** A description of why the request element is bad. */
-  description: string;
+  description?:
+    | string
+    | undefined;
   /**
    * The reason of the field-level error. This is a constant value that
    * identifies the proximate cause of the field-level error. It should
@@ -312,12 +340,14 @@ export interface BadRequest_FieldViolation {
    * characters and match a regular expression of `[A-Z][A-Z0-9_]+[A-Z0-9]`,
    * which represents UPPER_SNAKE_CASE.
    */
-  reason: string;
+  reason?:
+    | string
+    | undefined;
   /**
    * Provides a localized error message for field-level errors that is safe to
    * return to the API consumer.
    */
-  localizedMessage: LocalizedMessage | undefined;
+  localizedMessage?: LocalizedMessage | undefined;
 }
 
 /**
@@ -329,12 +359,14 @@ export interface RequestInfo {
    * An opaque string that should only be interpreted by the service generating
    * it. For example, it can be used to identify requests in the service's logs.
    */
-  requestId: string;
+  requestId?:
+    | string
+    | undefined;
   /**
    * Any data that was used to serve this request. For example, an encrypted
    * stack trace that can be sent back to the service provider for debugging.
    */
-  servingData: string;
+  servingData?: string | undefined;
 }
 
 /** Describes the resource that is being accessed. */
@@ -344,26 +376,32 @@ export interface ResourceInfo {
    * "cloud storage bucket", "file", "Google calendar"; or the type URL
    * of the resource: e.g. "type.googleapis.com/google.pubsub.v1.Topic".
    */
-  resourceType: string;
+  resourceType?:
+    | string
+    | undefined;
   /**
    * The name of the resource being accessed.  For example, a shared calendar
    * name: "example.com_4fghdhgsrgh@group.calendar.google.com", if the current
    * error is
    * [google.rpc.Code.PERMISSION_DENIED][google.rpc.Code.PERMISSION_DENIED].
    */
-  resourceName: string;
+  resourceName?:
+    | string
+    | undefined;
   /**
    * The owner of the resource (optional).
    * For example, "user:<owner email>" or "project:<Google developer project
    * id>".
    */
-  owner: string;
+  owner?:
+    | string
+    | undefined;
   /**
    * Describes what error is encountered when accessing this resource.
    * For example, updating a cloud project may require the `writer` permission
    * on the developer console project.
    */
-  description: string;
+  description?: string | undefined;
 }
 
 /**
@@ -375,15 +413,17 @@ export interface ResourceInfo {
  */
 export interface Help {
   /** URL(s) pointing to additional information on handling the current error. */
-  links: Help_Link[];
+  links?: Help_Link[] | undefined;
 }
 
 /** Describes a URL link. */
 export interface Help_Link {
   /** Describes what the link offers. */
-  description: string;
+  description?:
+    | string
+    | undefined;
   /** The URL of the link. */
-  url: string;
+  url?: string | undefined;
 }
 
 /**
@@ -396,9 +436,11 @@ export interface LocalizedMessage {
    * https://www.rfc-editor.org/rfc/bcp/bcp47.txt.
    * Examples are: "en-US", "fr-CH", "es-MX"
    */
-  locale: string;
+  locale?:
+    | string
+    | undefined;
   /** The localized error message in the above locale. */
-  message: string;
+  message?: string | undefined;
 }
 
 function createBaseErrorInfo(): ErrorInfo {
@@ -407,13 +449,13 @@ function createBaseErrorInfo(): ErrorInfo {
 
 export const ErrorInfo: MessageFns<ErrorInfo> = {
   encode(message: ErrorInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.reason !== "") {
+    if (message.reason !== undefined && message.reason !== "") {
       writer.uint32(10).string(message.reason);
     }
-    if (message.domain !== "") {
+    if (message.domain !== undefined && message.domain !== "") {
       writer.uint32(18).string(message.domain);
     }
-    message.metadata.forEach((value, key) => {
+    (message.metadata || new Map()).forEach((value, key) => {
       ErrorInfo_MetadataEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
     });
     return writer;
@@ -455,7 +497,7 @@ export const ErrorInfo: MessageFns<ErrorInfo> = {
 
             const entry3 = ErrorInfo_MetadataEntry.decode(reader, reader.uint32());
             if (entry3.value !== undefined) {
-              message.metadata.set(entry3.key, entry3.value);
+              message.metadata!.set(entry3.key, entry3.value);
             }
             continue;
           }
@@ -621,10 +663,12 @@ function createBaseDebugInfo(): DebugInfo {
 
 export const DebugInfo: MessageFns<DebugInfo> = {
   encode(message: DebugInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.stackEntries) {
-      writer.uint32(10).string(v!);
+    if (message.stackEntries !== undefined && message.stackEntries.length !== 0) {
+      for (const v of message.stackEntries) {
+        writer.uint32(10).string(v!);
+      }
     }
-    if (message.detail !== "") {
+    if (message.detail !== undefined && message.detail !== "") {
       writer.uint32(18).string(message.detail);
     }
     return writer;
@@ -648,7 +692,10 @@ export const DebugInfo: MessageFns<DebugInfo> = {
               break;
             }
 
-            message.stackEntries.push(reader.string());
+            const el = reader.string();
+            if (el !== undefined) {
+              message.stackEntries!.push(el);
+            }
             continue;
           }
           case 2: {
@@ -688,8 +735,10 @@ function createBaseQuotaFailure(): QuotaFailure {
 
 export const QuotaFailure: MessageFns<QuotaFailure> = {
   encode(message: QuotaFailure, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.violations) {
-      QuotaFailure_Violation.encode(v!, writer.uint32(10).fork()).join();
+    if (message.violations !== undefined && message.violations.length !== 0) {
+      for (const v of message.violations) {
+        QuotaFailure_Violation.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -712,7 +761,10 @@ export const QuotaFailure: MessageFns<QuotaFailure> = {
               break;
             }
 
-            message.violations.push(QuotaFailure_Violation.decode(reader, reader.uint32()));
+            const el = QuotaFailure_Violation.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.violations!.push(el);
+            }
             continue;
           }
         }
@@ -752,25 +804,25 @@ function createBaseQuotaFailure_Violation(): QuotaFailure_Violation {
 
 export const QuotaFailure_Violation: MessageFns<QuotaFailure_Violation> = {
   encode(message: QuotaFailure_Violation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(10).string(message.subject);
     }
-    if (message.description !== "") {
+    if (message.description !== undefined && message.description !== "") {
       writer.uint32(18).string(message.description);
     }
-    if (message.apiService !== "") {
+    if (message.apiService !== undefined && message.apiService !== "") {
       writer.uint32(26).string(message.apiService);
     }
-    if (message.quotaMetric !== "") {
+    if (message.quotaMetric !== undefined && message.quotaMetric !== "") {
       writer.uint32(34).string(message.quotaMetric);
     }
-    if (message.quotaId !== "") {
+    if (message.quotaId !== undefined && message.quotaId !== "") {
       writer.uint32(42).string(message.quotaId);
     }
-    message.quotaDimensions.forEach((value, key) => {
+    (message.quotaDimensions || new Map()).forEach((value, key) => {
       QuotaFailure_Violation_QuotaDimensionsEntry.encode({ key: key as any, value }, writer.uint32(50).fork()).join();
     });
-    if (message.quotaValue !== 0n) {
+    if (message.quotaValue !== undefined && message.quotaValue !== 0n) {
       if (BigInt.asIntN(64, message.quotaValue) !== message.quotaValue) {
         throw new globalThis.Error("value provided for field message.quotaValue of type int64 too large");
       }
@@ -845,7 +897,7 @@ export const QuotaFailure_Violation: MessageFns<QuotaFailure_Violation> = {
 
             const entry6 = QuotaFailure_Violation_QuotaDimensionsEntry.decode(reader, reader.uint32());
             if (entry6.value !== undefined) {
-              message.quotaDimensions.set(entry6.key, entry6.value);
+              message.quotaDimensions!.set(entry6.key, entry6.value);
             }
             continue;
           }
@@ -984,8 +1036,10 @@ function createBasePreconditionFailure(): PreconditionFailure {
 
 export const PreconditionFailure: MessageFns<PreconditionFailure> = {
   encode(message: PreconditionFailure, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.violations) {
-      PreconditionFailure_Violation.encode(v!, writer.uint32(10).fork()).join();
+    if (message.violations !== undefined && message.violations.length !== 0) {
+      for (const v of message.violations) {
+        PreconditionFailure_Violation.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -1008,7 +1062,10 @@ export const PreconditionFailure: MessageFns<PreconditionFailure> = {
               break;
             }
 
-            message.violations.push(PreconditionFailure_Violation.decode(reader, reader.uint32()));
+            const el = PreconditionFailure_Violation.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.violations!.push(el);
+            }
             continue;
           }
         }
@@ -1039,13 +1096,13 @@ function createBasePreconditionFailure_Violation(): PreconditionFailure_Violatio
 
 export const PreconditionFailure_Violation: MessageFns<PreconditionFailure_Violation> = {
   encode(message: PreconditionFailure_Violation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.type !== "") {
+    if (message.type !== undefined && message.type !== "") {
       writer.uint32(10).string(message.type);
     }
-    if (message.subject !== "") {
+    if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(18).string(message.subject);
     }
-    if (message.description !== "") {
+    if (message.description !== undefined && message.description !== "") {
       writer.uint32(26).string(message.description);
     }
     return writer;
@@ -1118,8 +1175,10 @@ function createBaseBadRequest(): BadRequest {
 
 export const BadRequest: MessageFns<BadRequest> = {
   encode(message: BadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.fieldViolations) {
-      BadRequest_FieldViolation.encode(v!, writer.uint32(10).fork()).join();
+    if (message.fieldViolations !== undefined && message.fieldViolations.length !== 0) {
+      for (const v of message.fieldViolations) {
+        BadRequest_FieldViolation.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -1142,7 +1201,10 @@ export const BadRequest: MessageFns<BadRequest> = {
               break;
             }
 
-            message.fieldViolations.push(BadRequest_FieldViolation.decode(reader, reader.uint32()));
+            const el = BadRequest_FieldViolation.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.fieldViolations!.push(el);
+            }
             continue;
           }
         }
@@ -1173,13 +1235,13 @@ function createBaseBadRequest_FieldViolation(): BadRequest_FieldViolation {
 
 export const BadRequest_FieldViolation: MessageFns<BadRequest_FieldViolation> = {
   encode(message: BadRequest_FieldViolation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.field !== "") {
+    if (message.field !== undefined && message.field !== "") {
       writer.uint32(10).string(message.field);
     }
-    if (message.description !== "") {
+    if (message.description !== undefined && message.description !== "") {
       writer.uint32(18).string(message.description);
     }
-    if (message.reason !== "") {
+    if (message.reason !== undefined && message.reason !== "") {
       writer.uint32(26).string(message.reason);
     }
     if (message.localizedMessage !== undefined) {
@@ -1266,10 +1328,10 @@ function createBaseRequestInfo(): RequestInfo {
 
 export const RequestInfo: MessageFns<RequestInfo> = {
   encode(message: RequestInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.requestId !== "") {
+    if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(10).string(message.requestId);
     }
-    if (message.servingData !== "") {
+    if (message.servingData !== undefined && message.servingData !== "") {
       writer.uint32(18).string(message.servingData);
     }
     return writer;
@@ -1333,16 +1395,16 @@ function createBaseResourceInfo(): ResourceInfo {
 
 export const ResourceInfo: MessageFns<ResourceInfo> = {
   encode(message: ResourceInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.resourceType !== "") {
+    if (message.resourceType !== undefined && message.resourceType !== "") {
       writer.uint32(10).string(message.resourceType);
     }
-    if (message.resourceName !== "") {
+    if (message.resourceName !== undefined && message.resourceName !== "") {
       writer.uint32(18).string(message.resourceName);
     }
-    if (message.owner !== "") {
+    if (message.owner !== undefined && message.owner !== "") {
       writer.uint32(26).string(message.owner);
     }
-    if (message.description !== "") {
+    if (message.description !== undefined && message.description !== "") {
       writer.uint32(34).string(message.description);
     }
     return writer;
@@ -1424,8 +1486,10 @@ function createBaseHelp(): Help {
 
 export const Help: MessageFns<Help> = {
   encode(message: Help, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.links) {
-      Help_Link.encode(v!, writer.uint32(10).fork()).join();
+    if (message.links !== undefined && message.links.length !== 0) {
+      for (const v of message.links) {
+        Help_Link.encode(v!, writer.uint32(10).fork()).join();
+      }
     }
     return writer;
   },
@@ -1448,7 +1512,10 @@ export const Help: MessageFns<Help> = {
               break;
             }
 
-            message.links.push(Help_Link.decode(reader, reader.uint32()));
+            const el = Help_Link.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.links!.push(el);
+            }
             continue;
           }
         }
@@ -1479,10 +1546,10 @@ function createBaseHelp_Link(): Help_Link {
 
 export const Help_Link: MessageFns<Help_Link> = {
   encode(message: Help_Link, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.description !== "") {
+    if (message.description !== undefined && message.description !== "") {
       writer.uint32(10).string(message.description);
     }
-    if (message.url !== "") {
+    if (message.url !== undefined && message.url !== "") {
       writer.uint32(18).string(message.url);
     }
     return writer;
@@ -1546,10 +1613,10 @@ function createBaseLocalizedMessage(): LocalizedMessage {
 
 export const LocalizedMessage: MessageFns<LocalizedMessage> = {
   encode(message: LocalizedMessage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.locale !== "") {
+    if (message.locale !== undefined && message.locale !== "") {
       writer.uint32(10).string(message.locale);
     }
-    if (message.message !== "") {
+    if (message.message !== undefined && message.message !== "") {
       writer.uint32(18).string(message.message);
     }
     return writer;
