@@ -1,101 +1,170 @@
-import { createRequire } from "node:module";
+import { isUtf8 } from "node:buffer";
 
+import { InstantError, parseInstant, type ParsedInstant } from "../../base/instant.js";
 import type { ForeignRecord } from "./foreign-redis.js";
+import { JAVA_MAGIC, JavaObject, parseJava } from "./java-stream.js";
+import { parseJson } from "./json-value.js";
+import { DecodeError, UnreadableError } from "./unreadable.js";
 
-/** Finds a value of a foreign session by its path, such as `passport.user`; undefined where there is none. */
-export type Fields = (path: string) => unknown;
-
-/** A session that cannot be read. The message names a path at most, and never a value. */
-export class UnreadableError extends Error {
-  override readonly name = "UnreadableError";
-}
-
-// It makes plain data of a stream and runs nothing of it. It comes without types.
-const java = createRequire(import.meta.url)("java-deserialization") as {
-  parse(bytes: Buffer): unknown[];
-};
-
-const JAVA_MAGIC = Buffer.from("aced0005", "hex");
 const JAVA_BOXES = /^java\.lang\.(?:Long|Integer|Short|Boolean|Double)$/;
 
+/** Stands for bytes that are not UTF-8. Its first half is unpaired, whatever surrounds it. */
+const INVALID_BYTES = "\ud800\ud800";
+const UNPAIRED_SURROGATE = /\p{Cs}/u;
+
+/** The characters of a value that is copied as JSON. Java references can repeat a string endlessly. */
+const COPY_LENGTH_MAX = 49_152;
+
+/** Seconds since 1970 that are too few for `parseInstant`, such as the 0 of an ended session. */
+const EARLY_SECONDS = /^\d{1,8}(?:\.\d+)?$/;
+const SCIENTIFIC = /^\d(?:\.\d+)?e\+?\d+$/i;
+
+/** Where a path leads. */
+interface Location {
+  /** The value at the end of the path, or the last value on the way if a name is missing. */
+  readonly value: unknown;
+  /** The first name of the path that the record does not have. */
+  readonly missing?: string;
+}
+
 /**
- * Opens a record. A field of a hash is decoded only when it is asked for, so one that cannot be read
- * spoils no session. It is plain text, unless `isSerialized` or a path leads into it.
+ * The values of a foreign session, by paths such as `passport.user`. Every method can throw an
+ * `UnreadableError`. A field of a hash is decoded on first use, so an unreadable field matters only
+ * if it is needed. It is plain text, unless `isSerialized` is set or a path leads into it.
  */
-export function fieldsOf({ value }: ForeignRecord, isSerialized: boolean): Fields {
-  if (Buffer.isBuffer(value)) {
-    const document = decode(value, "the value");
-    return (path) => descend(document, path.split("."));
+export class Fields {
+  readonly #record: ForeignRecord["value"];
+  readonly #isSerialized: boolean;
+  readonly #decoded = new Map<Buffer, unknown>();
+
+  constructor({ value }: ForeignRecord, isSerialized: boolean) {
+    this.#record = value;
+    this.#isSerialized = isSerialized;
   }
-  return (path) => {
-    const [name = "", ...inner] = Object.hasOwn(value, path) ? [path] : path.split(".");
-    const bytes = member(value, name);
-    // Spring leaves an empty field where an attribute was removed.
-    if (!Buffer.isBuffer(bytes) || bytes.length === 0) return undefined;
-    return isSerialized || inner.length > 0
-      ? descend(decode(bytes, name), inner)
-      : bytes.toString();
-  };
+
+  /** The names of the fields of a hash, including empty ones. */
+  get hashFields(): string[] {
+    return Buffer.isBuffer(this.#record) ? [] : Object.keys(this.#record);
+  }
+
+  /** Returns undefined for a missing value and for null. A boxed Java value becomes a string. */
+  get(path: string): unknown {
+    const { value, missing } = this.locate(path);
+    if (missing !== undefined) return undefined;
+    const isBox = value instanceof JavaObject && JAVA_BOXES.test(value.className);
+    if (isBox) return String(member(value, "value"));
+    return typeof value === "bigint" ? String(value) : (value ?? undefined);
+  }
+
+  locate(path: string): Location {
+    const names = path.split(".");
+    if (Buffer.isBuffer(this.#record))
+      return descend(this.#decode(this.#record, "the value"), names);
+    // The name of a field can contain dots.
+    const prefixes = [path, ...names.map((_name, last) => names.slice(0, last + 1).join("."))];
+    const field = prefixes.find((prefix) => Object.hasOwn(this.#record, prefix));
+    const bytes = field === undefined ? undefined : this.#record[field];
+    if (field === undefined || bytes === undefined) {
+      return { value: undefined, missing: names[0] ?? "" };
+    }
+    // Spring leaves an empty field when an attribute is removed.
+    if (bytes.length === 0) return { value: null };
+    const inner = names.slice(field.split(".").length);
+    const isText = !this.#isSerialized && inner.length === 0;
+    return descend(isText ? textOf(bytes) : this.#decode(bytes, field), inner);
+  }
+
+  /** Reads an identifier exactly as it is stored, or "" if there is none. */
+  name(path: string): string {
+    return nameOf(this.get(path) ?? "", path);
+  }
+
+  /** Reads a description, such as a user agent, in which invalid characters do no harm. */
+  label(path: string): string {
+    const value = this.get(path);
+    return typeof value === "string" ? value : this.name(path);
+  }
+
+  /** Reads a string as it is, and any other value as JSON. */
+  text(path: string): string | undefined {
+    const value = this.get(path);
+    if (value === undefined) return undefined;
+    if (typeof value === "string") return nameOf(value, path);
+    let length = 0;
+    return JSON.stringify(value, (key, inner: unknown) => {
+      length += nameOf(key, path).length;
+      if (typeof inner === "string") length += nameOf(inner, path).length;
+      if (length > COPY_LENGTH_MAX) {
+        throw new UnreadableError(`${path} has more than ${COPY_LENGTH_MAX} characters`);
+      }
+      const isRounded = Number.isInteger(inner) !== Number.isSafeInteger(inner);
+      if (!(inner instanceof JavaObject) && !isRounded) return inner;
+      throw new UnreadableError(`${path} has a Java object, or a number of 2^53 or more`);
+    });
+  }
+
+  /** Reads a date or a Unix time. Returns undefined for a missing value, null and "". */
+  instant(path: string): ParsedInstant | undefined {
+    const value = this.get(path) ?? "";
+    if (value === "") return undefined;
+    const stored = typeof value === "string" || typeof value === "number" ? String(value) : "";
+    const text = SCIENTIFIC.test(stored) ? String(Number(stored)) : stored;
+    if (EARLY_SECONDS.test(text)) return { atMs: Math.floor(Number(text) * 1000), hasZone: true };
+    try {
+      const instant = parseInstant(text);
+      if (instant.atMs >= 0) return instant;
+    } catch (error) {
+      throw error instanceof InstantError ? new UnreadableError(`${path} ${error.why}`) : error;
+    }
+    throw new UnreadableError(`${path} is before 1970`);
+  }
+
+  #decode(bytes: Buffer, name: string): unknown {
+    if (!this.#decoded.has(bytes)) this.#decoded.set(bytes, decode(bytes, name));
+    return this.#decoded.get(bytes);
+  }
 }
 
-/** Reads a text, or a whole number as one; empty where there is none. Throws `UnreadableError`. */
-export function nameAt(fields: Fields, path: string): string {
-  const value = fields(path) ?? "";
-  if (typeof value === "string") return value;
+/** Returns a field of a Java object, or an own property of any other object. */
+export function member(value: unknown, name: string): unknown {
+  if (value instanceof JavaObject) return value.fields.get(name);
+  const has = typeof value === "object" && value !== null && Object.hasOwn(value, name);
+  return has ? Reflect.get(value, name) : undefined;
+}
+
+/** Returns a string, or a whole number as a string. `place` names the value in a refusal. */
+export function nameOf(value: unknown, place: string): string {
   // JSON.parse rounds a larger number, perhaps to the id of another user.
-  if (typeof value === "number" && Number.isSafeInteger(value)) return String(value);
-  throw new UnreadableError(`${path} is neither a text nor a whole number below 2^53`);
+  if (typeof value === "bigint" || Number.isSafeInteger(value)) return String(value);
+  if (typeof value !== "string") {
+    throw new UnreadableError(`${place} is neither a string nor a whole number below 2^53`);
+  }
+  // Encoding would turn different invalid strings into the same one.
+  if (UNPAIRED_SURROGATE.test(value)) throw new UnreadableError(`${place} is not valid Unicode`);
+  return value;
 }
 
-/** Reads any value as a text: itself, or its JSON. Throws `UnreadableError`. */
-export function textAt(fields: Fields, path: string): string | undefined {
-  const value = fields(path);
-  if (value === undefined || typeof value === "string") return value;
-  return JSON.stringify(value, (_name, inner: unknown) => {
-    if (javaClassOf(inner) === undefined && Number.isInteger(inner) === Number.isSafeInteger(inner))
-      return inner;
-    throw new UnreadableError(`${path} has a Java object, or a number of 2^53 or more`);
-  });
-}
-
-/** A smaller number is in seconds: as milliseconds it would be before 1974. */
-const FIRST_INSTANT_IN_MS = 1e11;
-
-/** Reads an instant in ms, from seconds or ms since 1970, or from a date. Throws `UnreadableError`. */
-export function instantAt(fields: Fields, path: string): number | undefined {
-  const text = textAt(fields, path) ?? "";
-  if (text === "") return undefined;
-  const number = Number(text);
-  // Go appends the name of the zone and its monotonic clock to the offset.
-  const date = text.replace(/( [+-]\d{4}) [^]{1,64}$/, "$1");
-  const atMs = Number.isNaN(number)
-    ? Date.parse(date)
-    : Math.floor(number < FIRST_INSTANT_IN_MS ? number * 1000 : number);
-  if (Number.isSafeInteger(atMs) && atMs >= 0) return atMs;
-  throw new UnreadableError(`${path} is no instant`);
+function textOf(bytes: Buffer): string {
+  return isUtf8(bytes) ? bytes.toString() : bytes.toString().replaceAll("\ufffd", INVALID_BYTES);
 }
 
 function decode(bytes: Buffer, name: string): unknown {
   try {
     const isJava = bytes.subarray(0, JAVA_MAGIC.length).equals(JAVA_MAGIC);
-    return isJava ? java.parse(bytes)[0] : JSON.parse(bytes.toString());
-  } catch {
-    throw new UnreadableError(`${name} is neither JSON nor a serialized Java object`);
+    return isJava ? parseJava(bytes) : parseJson(textOf(bytes));
+  } catch (error) {
+    const why =
+      error instanceof DecodeError ? error.message : "is neither JSON nor a serialized Java object";
+    throw new UnreadableError(`${name} ${why}`);
   }
 }
 
-function descend(root: unknown, names: readonly string[]): unknown {
-  const found = names.reduce(member, root) ?? undefined;
-  return JAVA_BOXES.test(javaClassOf(found) ?? "") ? String(member(found, "value")) : found;
-}
-
-function javaClassOf(value: unknown): string | undefined {
-  const description = member(value, "class");
-  if (member(description, "serialVersionUID") === undefined) return undefined;
-  return String(member(description, "name"));
-}
-
-function member(value: unknown, name: string): unknown {
-  const has = typeof value === "object" && value !== null && Object.hasOwn(value, name);
-  return has ? Reflect.get(value, name) : undefined;
+function descend(root: unknown, names: readonly string[]): Location {
+  let value = root;
+  for (const name of names) {
+    const next = member(value, name);
+    if (next === undefined) return { value, missing: name };
+    value = next;
+  }
+  return { value };
 }

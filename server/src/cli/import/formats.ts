@@ -1,5 +1,7 @@
-import { type Fields, instantAt, nameAt, UnreadableError } from "./fields.js";
+import type { Fields } from "./fields.js";
 import type { ForeignKeys } from "./foreign-redis.js";
+import { type Login, type LoginRules, springLogin } from "./spring-login.js";
+import { UnreadableError } from "./unreadable.js";
 
 /** The end of a foreign session if nobody uses it, and the time that each use gives it. */
 interface Expiry {
@@ -11,60 +13,74 @@ interface Expiry {
 export interface Format extends ForeignKeys {
   /** True if each field of a hash is JSON or a serialized Java object. */
   readonly isSerialized?: boolean;
-  /** Reads the subject where no path is given; empty: nobody is logged in. */
-  subject(fields: Fields): string;
+  login(fields: Fields, rules: LoginRules): Login;
   /** Reads the expiry, where the key's TTL is not all of it. */
   expiry?(fields: Fields, ttlEndsAtMs: number | undefined): Expiry;
 }
 
 /** The formats, by the name that `--format` takes. */
 export const FORMATS = {
-  json: { type: "string", prefix: "session:", subject: userId },
-  hash: { type: "hash", prefix: "session:", subject: userId },
+  json: { type: "string", prefix: "session:", login: userIdLogin },
+  hash: { type: "hash", prefix: "session:", login: hashLogin },
   "connect-redis": {
     type: "string",
     prefix: "sess:",
-    subject: (fields) => nameAt(fields, "passport.user"),
+    login: (fields, { map }) => ({
+      subject: fields.name(map?.subject ?? "passport.user"),
+      actor: "",
+    }),
     // A touch renews the TTL and leaves the stored cookie as it was.
-    expiry: (fields, ttlEndsAtMs) => ({ atMs: ttlEndsAtMs ?? instantAt(fields, "cookie.expires") }),
+    expiry: (fields, ttlEndsAtMs) => ({
+      atMs: ttlEndsAtMs ?? fields.instant("cookie.expires")?.atMs,
+    }),
   },
   spring: {
     type: "hash",
     prefix: "spring:session:sessions:",
     isSerialized: true,
-    subject: springPrincipal,
+    login: springLogin,
     expiry: springExpiry,
   },
 } as const satisfies Record<string, Format>;
 
-function userId(fields: Fields): string {
-  return nameAt(fields, fields("user_id") === undefined ? "userId" : "user_id");
+function userIdLogin(fields: Fields, { map }: LoginRules): Login {
+  const paths = map?.subject === undefined ? ["user_id", "userId"] : [map.subject];
+  const present = paths.filter((path) => fields.get(path) !== undefined);
+  const [subject = "", other = subject] = present.map((path) => fields.name(path));
+  if (subject === other) return { subject, actor: "" };
+  throw new UnreadableError("user_id and userId differ; choose one with --map subject=<path>");
 }
 
-const PRINCIPAL_NAME =
-  "sessionAttr:org.springframework.session.FindByIndexNameSessionRepository.PRINCIPAL_NAME_INDEX_NAME";
-const AUTHENTICATION = "sessionAttr:SPRING_SECURITY_CONTEXT.authentication";
+/** What Redis clients write into a hash for a missing value. */
+const STRINGIFIED_NOTHING = /^(?:null|undefined|None|nil|<nil>|false|False|NaN|\[object Object\])$/;
 
-function springPrincipal(fields: Fields): string {
-  if (fields(AUTHENTICATION) === undefined) return nameAt(fields, PRINCIPAL_NAME);
-  // A login that waits for its second factor has a principal already.
-  if (fields(`${AUTHENTICATION}.authenticated`) !== true) return "";
-  if (fields(PRINCIPAL_NAME) !== undefined) return nameAt(fields, PRINCIPAL_NAME);
-  const username = `${AUTHENTICATION}.principal.username`;
-  return nameAt(fields, fields(username) === undefined ? `${AUTHENTICATION}.principal` : username);
+function hashLogin(fields: Fields, rules: LoginRules): Login {
+  const login = userIdLogin(fields, rules);
+  if (!STRINGIFIED_NOTHING.test(login.subject)) return login;
+  throw new UnreadableError("the subject is a placeholder such as null, undefined or None");
 }
+
+/** Set by `expireNow()`, which the limit on concurrent sessions also calls. */
+const SPRING_EXPIRED =
+  "sessionAttr:org.springframework.session.security.SpringSessionBackedSessionInformation.EXPIRED";
 
 /**
  * Reads when a session of Spring ends. Its indexed repository keeps the key for five minutes more,
  * also after a logout, which sets the interval to 0. A negative interval never ends.
  */
 function springExpiry(fields: Fields, ttlEndsAtMs: number | undefined): Expiry {
-  const usedAtMs = instantAt(fields, "lastAccessedTime");
-  const slidingMs = Number(fields("maxInactiveInterval")) * 1000;
-  if (usedAtMs === undefined || !Number.isSafeInteger(slidingMs)) {
-    throw new UnreadableError("lastAccessedTime or maxInactiveInterval is missing");
-  }
+  // A request that races with a logout writes back part of the hash, which Spring then rejects.
+  springNumber(fields, "creationTime");
+  const usedAtMs = springNumber(fields, "lastAccessedTime");
+  const slidingMs = springNumber(fields, "maxInactiveInterval") * 1000;
+  const mark = fields.get(SPRING_EXPIRED) ?? false;
+  if (slidingMs === 0 || (mark !== false && mark !== "false")) return { atMs: 0 };
   if (slidingMs < 0) return { atMs: ttlEndsAtMs };
-  if (slidingMs === 0) return { atMs: 0 };
   return { atMs: Math.min(usedAtMs + slidingMs, ttlEndsAtMs ?? Infinity), slidingMs };
+}
+
+function springNumber(fields: Fields, field: string): number {
+  const text = fields.name(field);
+  if (/^-?\d{1,13}$/.test(text)) return Number(text);
+  throw new UnreadableError(`${field} is missing or is not a whole number`);
 }

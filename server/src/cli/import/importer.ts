@@ -4,9 +4,9 @@ import { status } from "@grpc/grpc-js";
 import { systemClock } from "../../base/clock.js";
 import { sleep } from "../../base/sleep.js";
 import type { Progress } from "./checkpoint.js";
-import { UnreadableError } from "./fields.js";
 import type { ForeignPage } from "./foreign-redis.js";
 import { type Mapping, mapRecord } from "./mapping.js";
+import { UnreadableError } from "./unreadable.js";
 
 /** The sessions that `coatcheck import` sends in one call: as many as ImportSessions takes. */
 const BATCH_ITEMS_MAX = 64;

@@ -1,9 +1,11 @@
 import { ForeignSession, type Timestamp } from "@coatcheck/proto";
 
 import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
-import { type Fields, fieldsOf, instantAt, nameAt, textAt } from "./fields.js";
+import { Fields } from "./fields.js";
 import type { ForeignRecord } from "./foreign-redis.js";
 import { type Format, FORMATS } from "./formats.js";
+import type { LoginRules } from "./spring-login.js";
+import { UnreadableError } from "./unreadable.js";
 
 /** The facts of a session that can be taken from a foreign one. */
 export const FACTS = [
@@ -20,7 +22,7 @@ export const FACTS = [
 type Fact = (typeof FACTS)[number];
 
 /** The way from a foreign session to one of ours, as the command line gives it. */
-export interface Mapping {
+export interface Mapping extends LoginRules {
   readonly format: keyof typeof FORMATS;
   /** Paths, by the fact that they lead to. */
   readonly map?: Readonly<Partial<Record<Fact, string>>>;
@@ -28,30 +30,46 @@ export interface Mapping {
   readonly attribute?: Readonly<Record<string, string>>;
   /** The TTL that the old store gives a session at each use, in ms. Undefined: the TTL is its end. */
   readonly sliding?: number;
-  /** The path of a value that only those sessions have which are to be left out. */
-  readonly unless?: string;
+  /** A session that has a value at any of these paths is left out. */
+  readonly unless?: string | readonly string[];
   readonly anonymous?: boolean;
   readonly policy?: string;
   readonly client?: string;
   readonly origin: string;
 }
 
-/** Makes the item of an import, or says why the record is left out. Throws `UnreadableError`. */
+/** Opens a record in the format of a mapping. */
+export function fieldsOf(record: ForeignRecord, mapping: Mapping): Fields {
+  const format: Format = FORMATS[mapping.format];
+  return new Fields(record, format.isSerialized === true);
+}
+
+/**
+ * Makes the item of an import, or says why the record is left out. Throws `UnreadableError`.
+ *
+ * @param onZoneless called with the path of each date that has no time zone.
+ */
 export function mapRecord(
   record: ForeignRecord,
   mapping: Mapping,
+  onZoneless?: (path: string) => void,
 ): ForeignSession | "anonymous" | "skipped" {
   const format: Format = FORMATS[mapping.format];
-  const fields = fieldsOf(record, format.isSerialized === true);
-  const { map = {} } = mapping;
-  function name(fact: Fact): string {
-    return map[fact] === undefined ? "" : nameAt(fields, map[fact]);
+  const fields = fieldsOf(record, mapping);
+  const { map = {}, unless = [] } = mapping;
+  function label(fact: Fact): string {
+    return map[fact] === undefined ? "" : fields.label(map[fact]);
   }
   function instant(fact: Fact): number | undefined {
-    return map[fact] === undefined ? undefined : instantAt(fields, map[fact]);
+    if (map[fact] === undefined) return undefined;
+    const parsed = fields.instant(map[fact]);
+    if (parsed?.hasZone === false) onZoneless?.(map[fact]);
+    // An unknown time of login satisfies no requirement, but an unknown end would extend a session.
+    if (parsed !== undefined || fact !== "not_after") return parsed?.atMs;
+    throw new UnreadableError(`${map[fact]} has no value, so the end of the session is unknown`);
   }
-  if (mapping.unless !== undefined && fields(mapping.unless) !== undefined) return "skipped";
-  const subject = map.subject === undefined ? format.subject(fields) : name("subject");
+  if ([unless].flat().some((path) => hasMarker(fields, path))) return "skipped";
+  const { subject, actor } = format.login(fields, mapping);
   if (subject === "" && mapping.anonymous !== true) return "anonymous";
   const { atMs, slidingMs = mapping.sliding } = format.expiry?.(fields, record.expiresAtMs) ?? {
     atMs: record.expiresAtMs,
@@ -64,13 +82,13 @@ export function mapRecord(
       policy: mapping.policy ?? "",
       clientId: mapping.client ?? "",
       origin: mapping.origin,
-      actor: name("actor"),
+      actor: actor === "" ? mappedActor(fields, mapping) : actor,
       authenticatedAt: earliest(instant("authenticated_at")),
       device: {
-        id: name("device.id"),
-        name: name("device.name"),
-        ipAddress: name("device.ip_address"),
-        userAgent: name("device.user_agent"),
+        id: map["device.id"] === undefined ? "" : fields.name(map["device.id"]),
+        name: label("device.name"),
+        ipAddress: label("device.ip_address"),
+        userAgent: label("device.user_agent"),
       },
       attributes: attributesOf(fields, mapping),
       lifetime: {
@@ -81,10 +99,25 @@ export function mapRecord(
   });
 }
 
+/** Returns whether a value that restricts a session is present. */
+function hasMarker(fields: Fields, path: string): boolean {
+  const { value, missing } = fields.locate(path);
+  if (missing === undefined) return value !== null;
+  // A plain value on the way may hold the marker in another form, such as JSON within a string.
+  if (typeof value === "object" || value === undefined || value === "" || value === false) {
+    return false;
+  }
+  throw new UnreadableError(`${path} leads into a value that is not an object`);
+}
+
+function mappedActor(fields: Fields, { map }: Mapping): string {
+  return map?.actor !== undefined && hasMarker(fields, map.actor) ? fields.name(map.actor) : "";
+}
+
 function attributesOf(fields: Fields, { attribute = {} }: Mapping): Map<string, string> {
   const attributes = new Map<string, string>();
   for (const [name, path] of Object.entries(attribute)) {
-    const text = textAt(fields, path);
+    const text = fields.text(path);
     if (text !== undefined) attributes.set(name, text);
   }
   return attributes;

@@ -60,10 +60,20 @@ export function addImportCommand(program: Command, run: Runner): void {
     .option("--attribute <name=path>", "copy this value; a name alone is its own path", parsePath)
     .option(
       "--sliding <duration>",
-      "each use renews the TTL to this; else it is the end",
+      "idle timeout of the source store; without one, the remaining TTL becomes the absolute expiry",
       parseSliding,
     )
-    .option("--unless <path>", "leave out the sessions that have this value")
+    .option("--unless <path>", "leave out sessions with a value here; repeatable", parseUnless)
+    .option(
+      "--login-class <class>",
+      "spring: an Authentication class of yours that is always a complete login; repeatable",
+      parseList,
+    )
+    .option(
+      "--require-role <role>",
+      "spring: a login is complete only with one of these granted authorities; repeatable",
+      parseList,
+    )
     .option("--anonymous", "also sessions without a subject")
     .option("--policy <policy>", "their policy, if not default; where it is shorter, it holds")
     .option("--client <client-id>", "their client")
@@ -86,6 +96,9 @@ export function addImportCommand(program: Command, run: Runner): void {
 
 async function importSessions(operator: Operator, job: Job): Promise<void> {
   const { connection, print } = operator;
+  if (job.format !== "spring" && (job.loginClass ?? job.requireRole) !== undefined) {
+    throw new CommandError(EXIT.usage, "--login-class and --require-role need --format spring");
+  }
   const isComparing = job.compare === true;
   const request = { tenantId: job.tenantId, dryRun: isComparing || job.dryRun === true };
   const method = connection.sessions.importSessions.bind(connection.sessions);
@@ -209,6 +222,17 @@ function parsePath(text: string, before: Paths | undefined): Paths {
 function parseFact(text: string, before: Paths | undefined): Paths {
   if (FACTS.some((fact) => text.startsWith(`${fact}=`))) return parsePath(text, before);
   throw new InvalidArgumentError(`It must be one of ${FACTS.join(", ")}, then = and a path.`);
+}
+
+function parseList(text: string, before: string | readonly string[] = []): readonly string[] {
+  if (text === "") throw new InvalidArgumentError("It must not be empty.");
+  return [before, text].flat();
+}
+
+/** A single path stays a string, because existing checkpoints hold a hash of the options. */
+function parseUnless(text: string, before: Mapping["unless"]): string | readonly string[] {
+  const paths = parseList(text, before);
+  return paths.length === 1 ? text : paths;
 }
 
 function parseSliding(text: string): number {

@@ -12,7 +12,7 @@ const TTL_ENDS_MS = USED_MS + 2_100_000;
 const TTL_ENDS = millisToTimestamp(TTL_ENDS_MS);
 const CONTEXT = "sessionAttr:SPRING_SECURITY_CONTEXT";
 
-function map(value: string | Record<string, Buffer>, mapping: Partial<Mapping> = {}) {
+function map(value: string | Buffer | Record<string, Buffer>, mapping: Partial<Mapping> = {}) {
   const bytes = typeof value === "string" ? Buffer.from(value) : value;
   return mapRecord(
     { id: "old", value: bytes, expiresAtMs: TTL_ENDS_MS },
@@ -28,6 +28,7 @@ function hash(fields: Record<string, string>, encoding: BufferEncoding = "utf8")
 
 function spring(fields: Record<string, string> = {}) {
   const usual = {
+    creationTime: JAVA.instant,
     lastAccessedTime: JAVA.instant,
     maxInactiveInterval: JAVA.halfAnHour,
     [CONTEXT]: JAVA.loggedIn,
@@ -110,6 +111,7 @@ describe("the mapping of a foreign session", () => {
   it("reads Spring's JSON", () => {
     const context = '{"authentication":{"authenticated":true,"principal":"ada"}}';
     const fields = hash({
+      creationTime: String(USED_MS),
       lastAccessedTime: String(USED_MS),
       maxInactiveInterval: "60",
       [CONTEXT]: context,
@@ -119,6 +121,84 @@ describe("the mapping of a foreign session", () => {
       idleExpiresAt: millisToTimestamp(USED_MS + 60_000),
       session: { subject: "ada" },
     });
+  });
+});
+
+describe("a session that the source may not grant", () => {
+  const ends = { map: { not_after: "end" } };
+
+  it.each([
+    ['"04.01.2025 09:30"', "end is ambiguous"],
+    ['"2025-02-30"', "end names a day that does not exist"],
+    ['"2025-01-04 09:30 IST"', "end has an unknown time zone"],
+    ["20200101120000", "end is not a date"],
+    ['"never 2099"', "end is not a date"],
+    ["-1", "end is not a date"],
+    ["true", "end is not a date"],
+    ["[2099]", "end is not a date"],
+    ['"0001-01-01T00:00:00Z"', "end is before 1970"],
+    ["null", "end has no value"],
+    ['""', "end has no value"],
+  ])("is refused if its end is %s", (end, reason) => {
+    expect(() => map(`{"user_id":1,"end":${end}}`, ends)).toThrow(reason);
+  });
+
+  it("is refused if the field mapped to not_after does not exist", () => {
+    const mistyped = { map: { not_after: "expiresAt" } };
+
+    expect(() => map('{"user_id":1,"expires_at":"2020-01-01"}', mistyped)).toThrow(
+      "expiresAt has no value",
+    );
+  });
+
+  it.each([
+    ["1577836800", 1_577_836_800n],
+    ["1577836800000", 1_577_836_800n],
+    ["1577836800000000", 1_577_836_800n],
+    ["1577836800000000000", 1_577_836_800n],
+    ['"1.5778368E9"', 1_577_836_800n],
+    ["0", 0n],
+  ])("keeps its past end of %s", (end, seconds) => {
+    expect(map(`{"user_id":1,"end":${end}}`, ends)).toMatchObject({
+      session: { lifetime: { notAfter: { seconds } } },
+    });
+  });
+
+  it.each<[string, Partial<Mapping>, string]>([
+    ['{"user_id":"ada","user_id":"root"}', {}, "same JSON key twice"],
+    ['{"user_id":"ada","user\\u005fid":"root"}', {}, "same JSON key twice"],
+    ['{"user_id":1,"a":[{"b":1,"b":2}]}', {}, "same JSON key twice"],
+    ['{"user_id":"ada","userId":"root"}', {}, "user_id and userId differ"],
+    ['{"user_id":"ada\\ud83d"}', {}, "user_id is not valid Unicode"],
+    ['{"user_id":"m\xfcller"}', {}, "user_id is not valid Unicode"],
+    ['{"user_id":1,"org":"m\xfcller"}', { attribute: { org: "org" } }, "org is not valid Unicode"],
+    ['{"user_id":1,"org":["m\xf6"]}', { attribute: { org: "org" } }, "org is not valid Unicode"],
+    ['{"user_id":1,"by":true}', { map: { actor: "by" } }, "by is neither"],
+    ['{"user_id":1,"by":"root"}', { map: { actor: "by.id" } }, "by.id leads into a value"],
+    ['{"user_id":1,"data":"{\\"moved\\":1}"}', { unless: "data.moved" }, "leads into a value"],
+  ])("is refused if it is %s", (latin1, mapping, reason) => {
+    expect(() => map(Buffer.from(latin1, "latin1"), mapping)).toThrow(reason);
+  });
+
+  it.each(["null", "undefined", "None"])("is refused if a hash names the user %s", (name) => {
+    expect(() => map(hash({ user_id: name }), { format: "hash" })).toThrow("placeholder");
+  });
+
+  it("is imported if the oddities are in values that grant nothing", () => {
+    const value = '{"user_id":" Ada ","a":{"k":":"},"b":{"k":"\\"k\\":"},"ua":"\xe9","by":null}';
+    const mapping = { map: { "device.user_agent": "ua", actor: "by.id" } };
+
+    expect(map(Buffer.from(value, "latin1"), mapping)).toMatchObject({
+      session: { subject: " Ada ", actor: "" },
+    });
+  });
+
+  it("is skipped by any of several markers, also below a field whose name has dots", () => {
+    const value = hash({ user_id: "1", "com.shop.state": '{"moved":true}' });
+
+    expect(map(value, { format: "hash", unless: ["locked", "com.shop.state.moved"] })).toBe(
+      "skipped",
+    );
   });
 });
 
@@ -174,7 +254,7 @@ describe("an importer", () => {
 
   it.each([
     ["is too deep for the stack", "[".repeat(50_000) + "]".repeat(50_000)],
-    ["poses as a Java object", '{"class":{"serialVersionUID":1,"name":{"toString":1}}}'],
+    ["is too long to copy", JSON.stringify(["a".repeat(50_000)])],
   ])("goes on after a value that %s", async (_name, cart) => {
     const { importer } = importerWith([]);
     const hostile = Buffer.from(`{"user_id":1,"cart":${cart}}`);

@@ -1,0 +1,110 @@
+import { Fields } from "#server/cli/import/fields.js";
+import { describe, expect, it } from "vitest";
+
+import { SPRING_RECORDS } from "../../../spring/records.js";
+
+const CONTEXT = "sessionAttr:SPRING_SECURITY_CONTEXT";
+
+function open(bytes: Buffer): Fields {
+  return new Fields({ id: "", value: { v: bytes }, expiresAtMs: undefined }, true);
+}
+
+function java(hex: string): Fields {
+  return open(Buffer.from(`aced0005${hex}`, "hex"));
+}
+
+function recorded(scenario: string, field: string): Buffer {
+  const record = SPRING_RECORDS.find((each) => each.scenario === scenario);
+  return record?.value[field] ?? Buffer.alloc(0);
+}
+
+function hex(number: number, bytes: number): string {
+  return number.toString(16).padStart(2 * bytes, "0");
+}
+
+/** Describes a class without fields, up to the place of its superclass. */
+function classNamed(name: string, flags = "02"): string {
+  return `72${hex(name.length, 2)}${Buffer.from(name).toString("hex")}${hex(0, 8)}${flags}000078`;
+}
+
+const ARRAY = `75${classNamed("[Ljava.lang.Object;")}70`;
+const SAME_ARRAY_CLASS = "7571007e0000";
+
+describe("a serialized Java value", () => {
+  it.each([
+    ["NUL", "74000361c080", "a\0"],
+    ["a supplementary character", "740006eda0bdedb880", "\u{1f600}"],
+    ["a byte-order mark", "740004efbbbf61", "\ufeffa"],
+  ])("keeps %s", (_name, stream, text) => {
+    expect(java(stream).name("v")).toBe(text);
+  });
+
+  it("can be a string of more than 65,535 bytes", () => {
+    expect(open(recorded("long attribute", "sessionAttr:note")).name("v")).toBe("é".repeat(33_000));
+  });
+
+  it("has the entries of a map in obj, and the elements of a list in list", () => {
+    const fields = open(recorded("oauth-long", CONTEXT));
+
+    expect(fields.name("v.authentication.principal.attributes.m.obj.long")).toBe("5000000000");
+    expect(fields.name("v.authentication.authorities.list.list.0.authority")).toBe("OAUTH2_USER");
+  });
+
+  it.each([
+    ["a four-byte character", "740004f09f9880", "damaged"],
+    ["half of a character", "740001c3", "damaged"],
+    ["a string longer than the stream", "7c000000007fffffff61", "damaged"],
+    ["a reference to nothing", "71007e0005", "damaged"],
+    ["a class that extends itself", `73${classNamed("A")}71007e0000`, "damaged"],
+    ["a byte array longer than the stream", `75${classNamed("[B")}707fffffff`, "damaged"],
+    ["two billion elements", `${ARRAY}7fffffff`, "more than 1000000 Java values"],
+    [
+      "deep nesting",
+      `${ARRAY}00000001${`${SAME_ARRAY_CLASS}00000001`.repeat(300)}70`,
+      "more than 256 levels",
+    ],
+    [
+      "many objects with a long class hierarchy",
+      `${ARRAY}${hex(10_001, 4)}73${classNamed("A").repeat(200)}70${"7371007e0002".repeat(10_000)}`,
+      "more than 1000000 Java values",
+    ],
+  ])("is refused if it has %s", (_name, stream, reason) => {
+    expect(() => java(stream).get("v")).toThrow(reason);
+  });
+
+  it("ignores the size that a map declares", () => {
+    const map = `73${classNamed("java.util.HashMap", "03")}707708000000107fffffff7400016b7400017678`;
+
+    expect(java(map).text("v.obj")).toBe('{"k":"v"}');
+  });
+
+  it("is not copied if references repeat a string beyond the limit", () => {
+    const repeated = `${ARRAY}${hex(100_001, 4)}74ffff${"61".repeat(0xffff)}${"71007e0002".repeat(100_000)}`;
+
+    expect(() => java(repeated).text("v")).toThrow("more than 49152 characters");
+  });
+
+  it("is refused wherever it is cut off", () => {
+    const whole = recorded("form login", CONTEXT);
+
+    expect(whole.length).toBeGreaterThan(1000);
+    for (let length = 4; length < whole.length; length += 13) {
+      expect(() => open(whole.subarray(0, length)).get("v")).toThrow("damaged");
+    }
+  });
+});
+
+describe("a JSON value", () => {
+  it("is read up to 256 levels deep", () => {
+    const [deepest, deeper] = [256, 257].map((depth) => "[".repeat(depth) + "]".repeat(depth));
+
+    expect(open(Buffer.from(deepest ?? "")).text("v")).toBe(deepest);
+    expect(() => open(Buffer.from(deeper ?? "")).get("v")).toThrow("more than 256 levels");
+  });
+
+  it("may have any brackets within a string", () => {
+    const text = `\\"${"[{".repeat(300)}`;
+
+    expect(open(Buffer.from(JSON.stringify(text))).name("v")).toBe(text);
+  });
+});
