@@ -4,7 +4,8 @@
 -- KEYS[1]  head
 -- ARGV[1]  JSON: trail (see lib/trail.lua); before, the place to begin at, left out itself
 --          (absent: the newest); since, the first place that is asked for; limit, the most
---          entries; look, the most to look at; tenant, subject, session (absent: any)
+--          entries; look, the most to look at; tenant, subject, session (absent: any);
+--          legacy_before, `before` as an id of the legacy stream (see lib/legacy_trail.lua)
 --
 -- Returns {looked, through, place, entry, place, entry…}
 --   looked   the number of entries that were looked at
@@ -18,6 +19,7 @@
 local command = cjson.decode(ARGV[1])
 
 -- @include lib/trail.lua
+-- @include lib/legacy_trail.lua
 
 -- The fields that are asked for, as an entry has them. Quotes in a text are escaped there, so
 -- nothing but the field itself looks like this, and no entry has to be decoded.
@@ -41,6 +43,7 @@ require_head({})
 local from = command.before and '(' .. text(command.before) or '+inf'
 local found = redis.call('ZRANGE', trail_key(command.trail), from, text(command.since), 'BYSCORE', 'REV',
   'LIMIT', 0, command.look, 'WITHSCORES')
+found = merge_legacy(found, command)
 local result = { text(#found / 2), #found == 2 * command.look and found[#found] }
 for position = 1, #found, 2 do
   if is_wanted(found[position]) then

@@ -28,6 +28,7 @@ local command = cjson.decode(ARGV[1])
 -- @include lib/end.lua
 -- @include lib/recovery.lua
 -- @include lib/trail.lua
+-- @include lib/legacy_trail.lua
 -- @include lib/audit.lua
 -- @include lib/expiry.lua
 
@@ -84,8 +85,7 @@ end
 -- oldest of its owner.
 local function expire_entries(trail)
   local key = trail_key(trail)
-  -- The trail that versions before kept: nothing else would take it away.
-  redis.call('PEXPIREAT', prefix .. trail, text(clock + command.audit_retention), 'NX')
+  expire_legacy(trail, command.audit_retention)
   local oldest_kept = text(math.max(0, (now - command.audit_retention) * PLACES_PER_MS))
   local entries = redis.call('ZRANGE', key, 0, '(' .. oldest_kept, 'BYSCORE', 'LIMIT', 0, command.limit)
   local exported = #entries > 0 and redis.call('HGET', head_key, 'exported:' .. trail)

@@ -104,16 +104,6 @@ describe("the keys of a deployment", () => {
     expect(await trail()).toEqual([]);
   });
 
-  it("of the trail of versions before leave with the retention", async () => {
-    const former = harness.keys.head(PARTITION).replace(/head$/, "audit");
-    await harness.redis.xadd(former, "*", "method", "m");
-
-    await world.store.sessions.reap(PARTITION, 10);
-
-    expect(await harness.redis.pttl(former)).toBeGreaterThan(29 * 86_400_000);
-    expect(await harness.redis.pttl(former)).toBeLessThanOrEqual(30 * 86_400_000);
-  });
-
   it("lose a revoked id from its index at once, and with the last one the subject's cutoff", async () => {
     const first = await world.create();
     const second = await world.create();

@@ -23,14 +23,17 @@ export type AuditStream = (typeof AUDIT_STREAMS)[number];
 /** The streams, in the order in which what happened in one instant is listed. */
 export const AUDIT_STREAMS = ["audit", "denied", "expired"] as const;
 
-/** A place in a stream: an instant, and the order of the entries in it, below `ORDERS_PER_MS`. */
+/**
+ * A place in a stream: an instant, and the order of the entries in it. That is below
+ * `ORDERS_PER_MS`, except for entries that the first release left in Redis.
+ */
 export interface AuditOffset {
   readonly atMs: number;
   readonly order: number;
 }
 
 /** The places there are in one instant. An entry more has the next instant. */
-const ORDERS_PER_MS = 1_024;
+export const ORDERS_PER_MS = 1_024;
 
 /** Returns a place as one number, which is greater for what came later. */
 export function encodeOffset({ atMs, order }: AuditOffset): number {

@@ -2,12 +2,14 @@ import {
   AUDIT_SCAN_MAX,
   AUDIT_READ_MAX,
   type AuditEntry,
+  type AuditOffset,
   type AuditPage,
   type AuditQuery,
   type ExportBatch,
   type ExportStep,
   encodeOffset,
   decodeOffset,
+  ORDERS_PER_MS,
 } from "../audit-trail.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { parseEntity, parseReason } from "./reply/decode-session.js";
@@ -28,7 +30,8 @@ export async function readAudit(link: RedisLink, query: AuditQuery): Promise<Aud
     args: [
       JSON.stringify({
         trail: stream,
-        before: before === undefined ? undefined : encodeOffset(before),
+        before: before && encodeOffset({ ...before, order: Math.min(before.order, ORDERS_PER_MS) }),
+        legacy_before: before && toLegacyId(before),
         since: encodeOffset({ atMs: sinceMs, order: 0 }),
         limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
         look: Math.min(Math.max(look, 1), AUDIT_SCAN_MAX),
@@ -44,7 +47,7 @@ export async function readAudit(link: RedisLink, query: AuditQuery): Promise<Aud
   return {
     looked: list.number(0),
     entries: decodeEntries(partition, list),
-    through: through === undefined ? undefined : decodeOffset(toNumber(through)),
+    through: through === undefined ? undefined : parseOffset(through),
   };
 }
 
@@ -53,6 +56,8 @@ export async function exportAudit(
   link: RedisLink,
   { partition, stream, exporter, claimMs, limit, written }: ExportStep,
 ): Promise<ExportBatch | undefined> {
+  const place = written?.place ?? FIRST_OFFSET;
+  const isLegacy = place.order >= ORDERS_PER_MS;
   const reply = await link.run("export_audit", {
     partition,
     attempt: "export the audit trail",
@@ -63,7 +68,8 @@ export async function exportAudit(
         exporter,
         claim: claimMs,
         limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
-        written: written && encodeOffset(written.place ?? FIRST_OFFSET),
+        written: written && encodeOffset(isLegacy ? FIRST_OFFSET : place),
+        legacy_written: isLegacy ? toLegacyId(place) : undefined,
         told: written?.missed,
       }),
     ],
@@ -80,19 +86,35 @@ export async function exportAudit(
   };
 }
 
+/**
+ * Parses an offset in a reply. A legacy entry (`lua/lib/legacy_trail.lua`) has a stream id instead.
+ * Its order starts at `ORDERS_PER_MS`, so it never collides with a current entry of that instant.
+ */
+function parseOffset(text: string): AuditOffset {
+  const [first = "", sequence] = text.split("-");
+  return sequence === undefined
+    ? decodeOffset(toNumber(first))
+    : { atMs: toNumber(first), order: ORDERS_PER_MS + toNumber(sequence) };
+}
+
+/** Returns the lowest stream id that is not before the offset. */
+function toLegacyId({ atMs, order }: AuditOffset): string {
+  return `${atMs}-${Math.max(0, order - ORDERS_PER_MS)}`;
+}
+
 /** Reads the places and entries that follow the first two items of a reply. */
 function decodeEntries(partition: number, list: ReplyList): readonly AuditEntry[] {
   const count = (list.length - 2) / 2;
   return Array.from({ length: count }, (_, index) =>
-    decodeEntry(partition, list.number(2 + 2 * index), list.text(3 + 2 * index)),
+    decodeEntry(partition, parseOffset(list.text(2 + 2 * index)), list.text(3 + 2 * index)),
   );
 }
 
-function decodeEntry(partition: number, place: number, entry: string): AuditEntry {
+function decodeEntry(partition: number, place: AuditOffset, entry: string): AuditEntry {
   const fields = readJsonFields(entry.slice(CHAIN_LENGTH));
   const revision = fields.get("rev");
   return {
-    place: decodeOffset(place),
+    place,
     eventId: fields.get("id") ?? "",
     method: fields.get("method") ?? "",
     caller: fields.get("caller") ?? "",

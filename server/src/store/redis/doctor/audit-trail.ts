@@ -5,6 +5,7 @@ import { PARTITION_COUNT } from "../../../session/partition.js";
 import type { KeySpace } from "../link/keys.js";
 import { type ChainedEntry, findChainBreak } from "./audit-chain.js";
 import { type Finding, ok, refuse } from "./finding.js";
+import { inspectLegacyChain } from "./legacy-audit-chain.js";
 
 /** The least that `audit_retention` can be set to. */
 const AUDIT_RETENTION_MS_MIN = 3_600_000;
@@ -40,6 +41,13 @@ export async function inspectAuditTrail(
       entries += chain.length;
       const place = missing ?? findChainBreak(chain)?.place;
       if (place !== undefined) broken.push(`${key} at ${place}`);
+
+      const retainedSinceMs = clock.wallMs() - AUDIT_RETENTION_MS_MIN;
+      const legacy = await inspectLegacyChain(client, { head, stream, retainedSinceMs });
+      entries += legacy.entries;
+      if (legacy.brokenAt !== undefined) {
+        broken.push(`${head.replace(/head$/, stream)} at ${legacy.brokenAt}`);
+      }
     }
   }
   return broken.length === 0
