@@ -19,7 +19,7 @@ const SLOW = [
   ...["redis/doctor", "redis/preflight", "redis/import", "redis/operator", "redis/otlp"],
   ...["redis/encryption", "redis/large-index", "redis/leaks", "redis/malformed", "redis/pasted"],
   ...["rpc/certificates", "rpc/commonjs", "rpc/demo", "rpc/heap", "rpc/main", "rpc/operator"],
-  ...["rpc/flood", "rpc/probe", "rpc/production", "web/tabs", "readme"],
+  ...["rpc/flood", "rpc/probe", "rpc/production", "rpc/server-name", "web/tabs", "readme"],
 ];
 
 /** Suites that need more than Node and Redis: Chromium, Python, grpcurl, proxies. */

@@ -6,3 +6,4 @@ export {
 export type { Added, ClientClass, MessageFns, ServiceMethod } from "./contract-support.js";
 export * from "./gen/contract.js";
 export { selectAttributes } from "./select-attributes.js";
+export { omitIpServerName } from "./server-name.js";

@@ -1,3 +1,4 @@
+import { omitIpServerName } from "@coatcheck/proto";
 import {
   credentials,
   type ChannelCredentials,
@@ -67,11 +68,8 @@ export const FRESHNESS_CHANNEL: ChannelOptions = { ...COMMON, "grpc.use_local_su
 /** Builds the credentials of a channel. */
 export function toChannelCredentials(given: ClientCredentials): ChannelCredentials {
   if (given === "plaintext") return credentials.createInsecure();
-  return credentials.createSsl(
-    given.rootCertificates ?? null,
-    given.privateKey ?? null,
-    given.certificateChain ?? null,
-  );
+  const { rootCertificates, privateKey, certificateChain } = given;
+  return omitIpServerName(credentials.createSsl(rootCertificates, privateKey, certificateChain));
 }
 
 /** True if a value can be a service key: 43 to 128 printable ASCII characters. */

@@ -6,6 +6,7 @@
 // The service "" is readiness (the default), "liveness" ignores Redis. It asks where the
 // environment says that the authority listens, with the authority's certificates if it has any.
 
+import { omitIpServerName } from "@coatcheck/proto";
 import { type ChannelCredentials, Client, credentials, Metadata } from "@grpc/grpc-js";
 import { service as healthService } from "grpc-health-check";
 
@@ -56,7 +57,7 @@ function security({ tls }: EnvironmentSettings): ChannelCredentials {
     return credentials.createInsecure();
   }
   const [key, cert] = [readPem(tls.keyPath), readPem(tls.certPath)];
-  return credentials.createSsl(null, key, cert, { rejectUnauthorized: false });
+  return omitIpServerName(credentials.createSsl(null, key, cert, { rejectUnauthorized: false }));
 }
 
 function readPem(path: string): Buffer {

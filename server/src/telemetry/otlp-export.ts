@@ -1,3 +1,7 @@
+import { createSecureContext } from "node:tls";
+
+import { omitIpServerName } from "@coatcheck/proto";
+import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { setGlobalErrorHandler } from "@opentelemetry/core";
 import { OTLPMetricExporter as GrpcExporter } from "@opentelemetry/exporter-metrics-otlp-grpc";
 import { OTLPMetricExporter as JsonExporter } from "@opentelemetry/exporter-metrics-otlp-http";
@@ -53,6 +57,14 @@ const DETECTORS = [hostDetector, osDetector, serviceInstanceIdDetector, envDetec
 
 /** The least time between two lines about failed exports, in ms. */
 const WARN_INTERVAL_MS = 60_000;
+
+// The gRPC exporters build their own TLS credentials from the OTEL_ variables, so the change has to
+// go on the prototype that all such credentials share.
+omitIpServerName(
+  Object.getPrototypeOf(
+    credentials.createFromSecureContext(createSecureContext()),
+  ) as ChannelCredentials,
+);
 
 /** Starts the SDK, and makes it the provider of the process's tracers. */
 export function startOtlpExport(

@@ -3,6 +3,7 @@ import {
   CONNECTION_FAILURES,
   connectionFailureOf,
   ErrorInfo,
+  omitIpServerName,
   RetryInfo,
   RevocationServiceClient,
   SessionServiceClient,
@@ -215,7 +216,7 @@ function channelCredentials(options: ConnectionOptions): ChannelCredentials {
   const security = readSecurity(options);
   if (security === "plaintext") return credentials.createInsecure();
   const { rootCertificates = null, privateKey = null, certificateChain = null } = security;
-  return credentials.createSsl(rootCertificates, privateKey, certificateChain);
+  return omitIpServerName(credentials.createSsl(rootCertificates, privateKey, certificateChain));
 }
 
 const KEY_FILE_BYTES_MAX = 64 * 1024;
