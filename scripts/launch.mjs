@@ -3,7 +3,7 @@
 //
 //   node scripts/launch.mjs server/src/main.ts [args]    a TypeScript entry
 //   node scripts/launch.mjs --bin vitest [args]          a tool from node_modules
-//   node scripts/launch.mjs --stamp                      record that the install is current
+//   node scripts/launch.mjs --prepare                    npm's `prepare` script
 //
 // A stamp in node_modules holds the lock file's digest, so `npm ci` runs when the lock file
 // changed and at no other time.
@@ -23,11 +23,11 @@ main(process.argv.slice(2));
 function main(args) {
   const [first, ...rest] = args;
   if (first === undefined) {
-    fail("Usage: node scripts/launch.mjs (<entry.ts> | --bin <tool> | --stamp) [args]");
+    fail("Usage: node scripts/launch.mjs (<entry.ts> | --bin <tool> | --prepare) [args]");
   }
   refuseUnsupportedNode();
-  if (first === "--stamp") {
-    writeStamp();
+  if (first === "--prepare") {
+    prepare();
     return;
   }
   installIfStale();
@@ -47,6 +47,25 @@ function refuseUnsupportedNode() {
   }
 }
 
+// npm runs `prepare` after an install in the clone, which needs no build, and before it packs the
+// repository, as it does for a project that depends on the git URL.
+function prepare() {
+  const { npm_config_local_prefix: project, npm_command: command } = process.env;
+  const isOwnProject = project !== undefined && realpathSync(project) === realpathSync(ROOT);
+  if (isOwnProject && command !== "pack" && existsSync(`${ROOT}node_modules`)) {
+    writeStamp();
+  } else if (existsSync(`${ROOT}node_modules/.bin/tsc`)) {
+    runChild(toolArgs(["tsc", "--build", "--noCheck", `${ROOT}server`]));
+  } else {
+    // A global install from git gets here. It would otherwise succeed and leave a dead link.
+    fail(
+      "Cannot build Coatcheck: its development dependencies are not installed. npm cannot install " +
+        "it globally from git. Run `npm run release` in a clone, then " +
+        "`npm install --global ./release/coatcheck-*.tgz`.",
+    );
+  }
+}
+
 function lockDigest() {
   return createHash("sha256")
     .update(readFileSync(`${ROOT}package-lock.json`))
@@ -54,9 +73,7 @@ function lockDigest() {
 }
 
 function writeStamp() {
-  if (existsSync(`${ROOT}package-lock.json`) && existsSync(`${ROOT}node_modules`)) {
-    writeFileSync(STAMP, lockDigest());
-  }
+  if (existsSync(`${ROOT}package-lock.json`)) writeFileSync(STAMP, lockDigest());
 }
 
 function installIfStale() {

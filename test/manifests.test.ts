@@ -10,10 +10,15 @@ import { readManifest, WORKSPACES } from "../scripts/release/manifests.js";
 import { readVersion } from "../scripts/release/version.js";
 
 describe.each(WORKSPACES)("the package of the %s", (workspace) => {
-  const { version, exports = {}, typesVersions } = readManifest(ROOT, workspace);
+  const { version, exports = {}, typesVersions, dependencies = {} } = readManifest(ROOT, workspace);
 
   it("has the version of all others", () => {
     expect(version).toBe(readVersion(ROOT));
+  });
+
+  // pnpm and Yarn fetch a dependency from the registry even if the project has its tarball.
+  it("names the other packages only as peers", () => {
+    expect(Object.keys(dependencies).filter((name) => name.startsWith("@coatcheck/"))).toEqual([]);
   });
 
   it("has the repository's licence", () => {
@@ -33,3 +38,19 @@ describe.each(WORKSPACES)("the package of the %s", (workspace) => {
     }
   });
 });
+
+// npm resolves a git dependency from its root manifest, without reading those of the workspaces.
+describe("the root package, which an install from git uses", () => {
+  it("depends on the workspaces and repeats their dependencies", () => {
+    const wanted = WORKSPACES.flatMap((workspace) => {
+      const { name, dependencies = {} } = readManifest(ROOT, workspace);
+      return specifiers({ [name]: `file:${workspace}`, ...dependencies });
+    });
+
+    expect(new Set(specifiers(readManifest(ROOT).dependencies))).toEqual(new Set(wanted));
+  });
+});
+
+function specifiers(dependencies: Readonly<Record<string, string>> = {}): string[] {
+  return Object.entries(dependencies).map(([name, range]) => `${name}@${range}`);
+}

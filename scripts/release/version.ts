@@ -13,9 +13,9 @@ const FOLDERS = ["", ...WORKSPACES];
 export function readVersion(root: string): string {
   const named = new Set([SDK_VERSION.exec(readFileSync(join(root, SDK_FILE), "utf8"))?.[0]]);
   for (const folder of FOLDERS) {
-    const { version, dependencies = {} } = readManifest(root, folder);
+    const { version, peerDependencies = {} } = readManifest(root, folder);
     named.add(version);
-    for (const name of ownPackages(dependencies)) named.add(dependencies[name]);
+    for (const name of ownPackages(peerDependencies)) named.add(peerDependencies[name]);
   }
   if (named.size > 1) throw new Error(`The versions are not in step: ${[...named].join(", ")}`);
   return readManifest(root).version;
@@ -50,8 +50,8 @@ export function setVersion(root: string, version: string, day: string): void {
 
 function withVersion(manifest: Manifest, version: string): Manifest {
   const changed = { ...structuredClone(manifest), version };
-  const { dependencies = {} } = changed;
-  for (const name of ownPackages(dependencies)) dependencies[name] = version;
+  const { peerDependencies = {} } = changed;
+  for (const name of ownPackages(peerDependencies)) peerDependencies[name] = version;
   return changed;
 }
 

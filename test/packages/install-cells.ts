@@ -59,7 +59,7 @@ async function sdkAlone(sandbox: Sandbox): Promise<string> {
   const { peerDependencies = {} } = readManifest(ROOT, "client");
   assert.deepEqual(
     under.filter((name) => name in peerDependencies),
-    SHARED,
+    ["@coatcheck/proto", ...SHARED],
   );
   assert(under.length <= SDK_PACKAGES_MAX, `${under.length} packages: ${under.join(", ")}`);
   await runIn(sandbox, project, program({ entries: [], address: await sandbox.authority() }));

@@ -48,7 +48,8 @@ describe("a new version", () => {
     expect(JSON.parse(readFileSync(join(folder, "package-lock.json"), "utf8"))).toMatchObject({
       version: "9.8.7",
       packages: {
-        server: { version: "9.8.7", dependencies: { "@coatcheck/proto": "9.8.7" } },
+        server: { version: "9.8.7", peerDependencies: { "@coatcheck/proto": "9.8.7" } },
+        "": { version: "9.8.7", dependencies: { "@coatcheck/proto": "file:proto" } },
         "node_modules/other": { version: "0.1.0" },
       },
     });
@@ -68,8 +69,8 @@ describe("a new version", () => {
   });
 
   it("is not in step while a package asks for an older one", () => {
-    const dependencies = { "@coatcheck/proto": "9.8.6" };
-    writeJson(join(folder, "client/package.json"), { version: "9.8.7", dependencies });
+    const peerDependencies = { "@coatcheck/proto": "9.8.6" };
+    writeJson(join(folder, "client/package.json"), { version: "9.8.7", peerDependencies });
 
     expect(() => readVersion(folder)).toThrow("not in step: 9.8.7, 9.8.6");
   });
