@@ -23,6 +23,8 @@ interface ProgramOptions {
   readonly entries: readonly string[];
   /** The authority. Without one, the program starts the test authority. */
   readonly address?: string;
+  /** The PEM certificate of the authority's CA. Without one, the clients use plaintext. */
+  readonly ca?: Buffer;
   /** @default "import" */
   readonly loader?: "import" | "require";
   /** The last statements, which call `main`. */
@@ -33,7 +35,10 @@ interface ProgramOptions {
  * Writes the program of a cell, valid as JavaScript and as TypeScript. It loads every entry.
  * One client creates and revokes a session, and another has to cache it and then drop it.
  */
-export function program({ entries, address, loader, start = "main();" }: ProgramOptions): string {
+export function program(options: ProgramOptions): string {
+  const { entries, address, ca, loader, start = "main();" } = options;
+  const credentials =
+    ca === undefined ? '"plaintext"' : `{ rootCertificates: Buffer.from(\`${String(ca)}\`) }`;
   function load(name: string, specifier: string): string {
     return loader === "require"
       ? `const ${name} = require("${specifier}");`
@@ -53,7 +58,7 @@ async function main() {
   }
   const authority = ${authority};
   const [login, orders] = ["login", "orders"].map((clientName) =>
-    sdk.createSessionClient({ target: authority.address, credentials: "plaintext", tenantId: "acme", clientName }));
+    sdk.createSessionClient({ target: authority.address, credentials: ${credentials}, tenantId: "acme", clientName }));
   await login.ready();
   const { token } = await login.create({ subject: "ada" });
   async function until(wanted = "") {

@@ -12,6 +12,7 @@ import { print } from "../support/print.js";
 import { verdictOf } from "./cell.js";
 import { INSTALL_CELLS } from "./install-cells.js";
 import { useLockedRegistry } from "./locked-registry.js";
+import { MANAGER_CELLS } from "./manager-cells.js";
 import { README_CELLS } from "./readme-cells.js";
 import { RUNTIME_CELLS } from "./runtime-cells.js";
 import { Sandbox, shell } from "./sandbox.js";
@@ -27,7 +28,13 @@ const { values, positionals: words } = parseArgs({
 });
 const [part = 0, parts = 0] = values.part.split("/").map(Number);
 assert(part >= 1 && part <= parts, "--part must be like 2/12");
-const cells = [...README_CELLS, ...INSTALL_CELLS, ...RUNTIME_CELLS, ...TYPESCRIPT_CELLS]
+const cells = [
+  ...README_CELLS,
+  ...INSTALL_CELLS,
+  ...MANAGER_CELLS,
+  ...RUNTIME_CELLS,
+  ...TYPESCRIPT_CELLS,
+]
   .filter(({ isCore }, index) => isCore === true || (!values.core && index % parts === part - 1))
   .filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)));
 assert(cells.length > 0, `No cell has in its name: ${words.join(", ")}`);

@@ -1,3 +1,5 @@
+import { TestCa } from "../../fixtures/certificates.js";
+import { startProcess } from "../../fixtures/child.js";
 import type { Cell } from "./cell.js";
 import { documentedLines } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";
@@ -6,6 +8,12 @@ import { type Sandbox, shell } from "./sandbox.js";
 const ESBUILD = "esbuild@0.28.2";
 const WEBPACK = "webpack@5.114.2 webpack-cli@6.0.1";
 const JEST = "jest@30.5.2 @babel/plugin-transform-modules-commonjs@7.27.1";
+
+const DENO = "deno run --allow-net --allow-env --allow-read --allow-sys app.mjs";
+const BUN = "bun --no-install app.mjs";
+const CLI_AND_HEALTH = `
+node "$CLI/coatcheck.js" --target "$TARGET" --ca "$CA" sessions list acme ada
+node "$CLI/health.js" liveness "$TARGET"`;
 
 const JEST_TEST = 'test("a session", main, 180000);';
 const JEST_MANIFEST = JSON.stringify({ jest: { cacheDirectory: "cache" } });
@@ -19,8 +27,11 @@ type Loader = keyof typeof ENDINGS;
 /** The cells of runtimes, bundlers and Jest. */
 export const RUNTIME_CELLS: readonly Cell[] = [
   ...NODES.flatMap((node) => [onNode(node, "import"), onNode(node, "require")]),
-  onOther("Deno", "deno run --allow-net --allow-env --allow-read --allow-sys app.mjs"),
-  onOther("Bun", "bun --no-install app.mjs"),
+  onOther("Deno", DENO),
+  onOther("Bun", BUN),
+  overTls("Node 26", `node app.mjs\n${CLI_AND_HEALTH}`),
+  overTls("Deno", DENO),
+  overTls("Bun", BUN),
   bundled("esbuild, cjs", ESBUILD, "esbuild app.mjs --bundle --platform=node --outfile=bundle.cjs"),
   { ...bundled("esbuild, esm", ESBUILD, documentedLines("esbuild")), isCore: true },
   {
@@ -63,6 +74,32 @@ function onOther(name: "Deno" | "Bun", command: string): Cell {
     name,
     run: async (sandbox) => {
       await runProgram(command, await folderWithApp(sandbox), [await sandbox.runtime(name)]);
+    },
+  };
+}
+
+function overTls(runtime: Node | "Deno" | "Bun", lines: string): Cell {
+  return {
+    name: `${runtime}, TLS to an IP address`,
+    run: async (sandbox) => {
+      const bins = [await sandbox.runtime(runtime)];
+      const cli = `${await sandbox.service()}/node_modules/@coatcheck/server/dist/cli`;
+      const ca = new TestCa();
+      const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
+      const tls = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
+      const child = startProcess("node", [`${cli}/coatcheck.js`, "serve"], {
+        env: { ...tls, COATCHECK_LISTEN: "127.0.0.1:0", COATCHECK_REDIS_URL: undefined },
+      });
+      try {
+        const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
+        const app = program({ entries: [], address, ca: ca.cert });
+        const variables = Object.entries({ ...tls, CLI: cli, TARGET: address, CA: ca.path });
+        const exports = variables.map(([name, value]) => `export ${name}='${value}'\n`).join("");
+        await runProgram(exports + lines, await sandbox.folderWith({ "app.mjs": app }), bins);
+      } finally {
+        await child.kill();
+        ca.remove();
+      }
     },
   };
 }

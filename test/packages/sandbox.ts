@@ -17,6 +17,9 @@ const RUNTIMES = {
   Bun: ["@oven/bun-linux-x64@1.5.0", "bin"],
 } as const;
 
+/** A shell line for installs from git, which are built by the `prepare` script. */
+export const ALLOW_SCRIPTS = "export npm_config_ignore_scripts=false";
+
 /** Runs shell lines in a folder, with `bins` first on the PATH. Returns their standard output. */
 export async function shell(
   lines: string,
@@ -56,16 +59,27 @@ export class Sandbox {
 
   /** A project with the three packages, and every peer in the version that we develop with. */
   async service(): Promise<string> {
-    const { devDependencies = {} } = readManifest(ROOT);
-    const peers = ["node", ...Object.keys(readManifest(ROOT, "client").peerDependencies ?? {})];
-    const wanted = Object.entries(devDependencies)
-      .filter(([name]) => peers.includes(name.replace("@types/", "")))
-      .map(([name, version]) => `${name}@${version}`);
     return await this.project(
       documentedLines("install the SDK"),
       documentedLines("install the server"),
-      `npm install ${wanted.join(" ")}`,
+      installPeers(),
     );
+  }
+
+  /** The same as `service`, installed from git. */
+  async serviceFromGit(): Promise<string> {
+    const install = await this.withGitUrl("install from git");
+    return await this.project(`(${ALLOW_SCRIPTS}\n${install})`, installPeers());
+  }
+
+  /** A README's lines, with the URL of a repository that has the working tree as its one commit. */
+  async withGitUrl(name: string): Promise<string> {
+    const repository = await this.project(
+      "git init --quiet",
+      `git --work-tree='${ROOT}' add --all`,
+      "git -c user.name=test -c user.email=test@example.com commit --quiet --no-gpg-sign -m test",
+    );
+    return documentedLines(name).replace("/path/to/coatcheck", repository);
   }
 
   /** A new folder with `files` inside a project, by default the service. */
@@ -116,4 +130,13 @@ export class Sandbox {
     this.#made.set(key, made);
     return await made;
   }
+}
+
+function installPeers(): string {
+  const { devDependencies = {} } = readManifest(ROOT);
+  const peers = ["node", ...Object.keys(readManifest(ROOT, "client").peerDependencies ?? {})];
+  const wanted = Object.entries(devDependencies)
+    .filter(([name]) => peers.includes(name.replace("@types/", "")))
+    .map(([name, version]) => `${name}@${version}`);
+  return `npm install ${wanted.join(" ")}`;
 }

@@ -3,6 +3,10 @@ import { documentedProgram } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram } from "./program.js";
 
 const VERSIONS = { "5.4": "5.4.5", "5.9": "5.9.3", "6": "6.0.3", "7": "7.1.2" };
+type Line = keyof typeof VERSIONS;
+const LINES = Object.keys(VERSIONS) as Line[];
+
+const STRICTEST = ["nodenext", "nodenext", "module", "no skipLibCheck"] as const;
 
 /**
  * A project's `moduleResolution`, its `module`, and the `type` in its `package.json`. Checking
@@ -15,7 +19,7 @@ const SETTINGS = [
   ["nodenext", "nodenext", "module"],
   ["nodenext", "nodenext", "commonjs"],
   ["bundler", "esnext", "module"],
-  ["nodenext", "nodenext", "module", "no skipLibCheck"],
+  STRICTEST,
 ] as const;
 
 type Setting = (typeof SETTINGS)[number];
@@ -29,11 +33,16 @@ async function typed(client: sdk.SessionClient) {
 }`;
 
 /** Each compiler with each setting. A cell compiles the program and runs the output. */
-export const TYPESCRIPT_CELLS: readonly Cell[] = Object.entries(VERSIONS).flatMap(
-  ([line, version]) => SETTINGS.map((setting) => compiled(line, version, setting)),
-);
+export const TYPESCRIPT_CELLS: readonly Cell[] = [
+  ...LINES.flatMap((line) => SETTINGS.map((setting) => compiled(line, setting))),
+  { ...compiled("7", STRICTEST, "serviceFromGit"), name: "from git: types" },
+];
 
-function compiled(line: string, version: string, setting: Setting): Cell {
+function compiled(
+  line: Line,
+  setting: Setting,
+  project: "service" | "serviceFromGit" = "service",
+): Cell {
   const [moduleResolution, module, type, libraries] = setting;
   const checksLibraries = libraries !== undefined;
   const compilerOptions = {
@@ -51,14 +60,16 @@ function compiled(line: string, version: string, setting: Setting): Cell {
     isCore: (line === "5.4" && moduleResolution === "node10") || (line === "7" && checksLibraries),
     refusal: refusalOf(line, setting),
     run: async (sandbox) => {
-      const folder = await sandbox.folderWith({
+      const files = {
         "package.json": JSON.stringify({ type }),
         "tsconfig.json": JSON.stringify({ compilerOptions }),
         "app.ts": program({ entries: ALL_ENTRIES }) + TYPE_CHECKS,
         // Compiled only: the adapter has to add its types to those of Express.
         "web.ts": documentedProgram("express", "unused"),
-      });
-      await runProgram("tsc\nnode app.js", folder, [await sandbox.tool(`typescript@${version}`)]);
+      };
+      const folder = await sandbox.folderWith(files, await sandbox[project]());
+      const tsc = await sandbox.tool(`typescript@${VERSIONS[line]}`);
+      await runProgram("tsc\nnode app.js", folder, [tsc]);
     },
   };
 }
