@@ -1,4 +1,5 @@
 import { InvalidArgumentError } from "../base/invalid-argument.js";
+import { outOfRange } from "../base/out-of-range.js";
 import { Token, type TokenLike } from "../base/token.js";
 
 /**
@@ -17,6 +18,14 @@ function kind<Value>(takes: string, accepts: (given: unknown) => given is Value)
   return (given, option) => {
     if (accepts(given)) return given;
     throw new InvalidArgumentError(option, takes);
+  };
+}
+
+/** Makes a kind of number, whose error is a `RangeError` as well. */
+function range(takes: string, accepts: (given: unknown) => given is number): Kind<number> {
+  return (given, option) => {
+    if (accepts(given)) return given;
+    throw outOfRange(option, takes);
   };
 }
 
@@ -100,7 +109,7 @@ export const signal: Kind<AbortSignal> = withMethods<AbortSignal>("an AbortSigna
 
 /** A whole number of a range. */
 export function whole(min: number, max: number): Kind<number> {
-  return kind(
+  return range(
     `a whole number from ${String(min)} to ${String(max)}`,
     (given): given is number => isWithin(given, min, max) && Number.isInteger(given),
   );
@@ -108,7 +117,7 @@ export function whole(min: number, max: number): Kind<number> {
 
 /** A number of a range, fractions included. */
 export function within(min: number, max: number, unit = ""): Kind<number> {
-  return kind(
+  return range(
     `a number${unit === "" ? "" : ` of ${unit}`} from ${String(min)} to ${String(max)}`,
     (given): given is number => isWithin(given, min, max),
   );

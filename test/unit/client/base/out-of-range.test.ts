@@ -1,0 +1,51 @@
+import { createSessionClient, InvalidArgumentError } from "@coatcheck/client";
+import { describe, expect, it } from "vitest";
+
+import { createBench, TOKEN } from "../support/client-bench.js";
+
+function errorFor(options: object): unknown {
+  try {
+    return createSessionClient({ target: "a:1", tenantId: "acme", clientName: "t", ...options });
+  } catch (error) {
+    return error;
+  }
+}
+
+describe("the error for a number out of bounds", () => {
+  it.each([
+    ["cacheEntriesMax", -1],
+    ["maxStalenessMs", 99],
+    ["deadlineMs", Number.NaN],
+    ["touchFlushMs", Infinity],
+    ["inFlightMax", "10"],
+  ])("is a RangeError, a TypeError and an InvalidArgumentError: %s = %s", (option, value) => {
+    const error = errorFor({ [option]: value });
+
+    for (const type of [RangeError, TypeError, InvalidArgumentError]) {
+      expect(error).toBeInstanceOf(type);
+    }
+    const code = "COATCHECK_INVALID_ARGUMENT";
+    expect(error).toMatchObject({ name: "InvalidArgumentError", code, option });
+  });
+
+  it("is a RangeError for an option of a validation", async () => {
+    await using bench = await createBench();
+    const options = { maxStaleOnErrorMs: 30_001 };
+
+    await expect(bench.client.validate(TOKEN, options)).rejects.toBeInstanceOf(RangeError);
+    expect(() => bench.client.peek(TOKEN, options)).toThrow(RangeError);
+  });
+
+  it("changes no other result of instanceof", () => {
+    class OwnError extends RangeError {}
+    const error = errorFor({ deadlineMs: 0 });
+
+    expect(error).not.toBeInstanceOf(OwnError);
+    expect(new RangeError()).not.toBeInstanceOf(OwnError);
+    expect(new OwnError()).toBeInstanceOf(OwnError);
+    expect(new OwnError()).toBeInstanceOf(RangeError);
+    for (const other of [errorFor({ tenantId: "" }), new TypeError(), "text", null]) {
+      expect(other).not.toBeInstanceOf(RangeError);
+    }
+  });
+});
