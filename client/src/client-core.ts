@@ -44,6 +44,7 @@ export class ClientCore {
   readonly #endListeners: Listeners<EndedSession>;
   readonly #unregister: (() => void) | undefined;
   readonly #counters = createValidationCounters();
+  readonly #warned = new Set<string>();
   #closing: Promise<void> | undefined;
 
   constructor(options: ResolvedOptions) {
@@ -100,6 +101,7 @@ export class ClientCore {
       cache: this.#cache,
       watch: this.watch,
       onChanges: this.#onChanges,
+      warned: this.#warned,
     });
   }
 

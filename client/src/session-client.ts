@@ -68,7 +68,7 @@ export interface SessionClient extends AsyncDisposable {
   /** Validates from memory, at once; `undefined` if the authority has to be asked. */
   peek(token: TokenLike | null | undefined, options?: ValidateOptions): Validation | undefined;
   /** Creates a session. A lost call is repeated with the same request id and secret. */
-  create(options: CreateOptions): Promise<CreatedSession>;
+  create(options?: CreateOptions): Promise<CreatedSession>;
   /** Reads a session of the tenant, live or ended, from the authority. */
   get(sessionId: string, options?: GetOptions): Promise<Session>;
   /** Reads the attributes before the last updates, newest first, where the policy keeps them. */
@@ -188,7 +188,7 @@ class AuthorityClient implements SessionClient {
     return this.#core.validator.recall(token, options, this.#scope)?.validation;
   }
 
-  async create(options: CreateOptions): Promise<CreatedSession> {
+  async create(options: CreateOptions = {}): Promise<CreatedSession> {
     return await this.#open(async () => await this.#mutations.create(options));
   }
 

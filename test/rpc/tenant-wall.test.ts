@@ -133,7 +133,7 @@ describe("a page where users end their own sessions", () => {
 });
 
 describe("a creation without a subject", () => {
-  it.each([{}, { subject: undefined }, { subject: "" }, { subject: null }])(
+  it.each([{ anonymous: false }, { subject: undefined }, { subject: "" }, { subject: null }])(
     "logs nobody in: %j",
     async (login) => {
       await expect(acme.create(login as never)).rejects.toMatchObject({
@@ -143,7 +143,7 @@ describe("a creation without a subject", () => {
     },
   );
 
-  it("is anonymous where that is said, and nothing else is", async () => {
+  it("is anonymous with `anonymous: true`, which excludes a subject", async () => {
     const { session } = await acme.create({ anonymous: true });
 
     expect(session.subject).toBe("");

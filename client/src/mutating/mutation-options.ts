@@ -5,7 +5,7 @@ import type {
   RotationTrigger,
 } from "../base/session.js";
 import type { TokenLike } from "../base/token.js";
-import type { OwnerCondition, SessionOwner } from "./owner.js";
+import type { GivenOwner, OwnerCondition } from "./owner.js";
 
 /** The options of every call. */
 export interface RequestOptions {
@@ -13,7 +13,7 @@ export interface RequestOptions {
    * Idempotency key, at most 64 printable ASCII characters. A repeat with the
    * same key and arguments within ten minutes changes nothing.
    *
-   * @default a new one for each call, kept over this library's own retries
+   * @default a new one for each call, kept over this library's own retries; also if it is empty
    */
   readonly requestId?: string;
   /**
@@ -53,8 +53,8 @@ export interface LifetimeOptions {
   readonly notAfterMs?: number;
 }
 
-/** A session to create: `subject`, or `anonymous: true`, and what is known of it. */
-export type CreateOptions = SessionOwner & CreateDetails;
+/** A session to create. Without a `subject` it is anonymous; `subject: undefined` is refused. */
+export interface CreateOptions extends GivenOwner, CreateDetails {}
 
 /** The facts of a session to create besides its owner. */
 export interface CreateDetails extends RequestOptions, AuthenticationFacts, LifetimeOptions {
@@ -121,9 +121,9 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
   readonly remove?: readonly string[];
   /**
    * The version that the session must have; otherwise the call fails as `version-conflict`.
-   * Given and missing, it is refused.
+   * An explicit `undefined` checks nothing and logs a warning.
    */
-  readonly expectedVersion?: number;
+  readonly expectedVersion?: number | undefined;
   /** True if every cache must forget what it holds of the session. @default false */
   readonly invalidateCaches?: boolean;
 }
@@ -169,15 +169,14 @@ export interface RevocationOptions extends RequestOptions {
 /** The reason for ending a session, and whose it must be. */
 export interface RevokeOptions extends RevocationOptions, OwnerCondition {}
 
-/** The session to end: named by its id, or by any token of it. */
+/** The session to end: named by its id or by any token of it, or a `Session` or `CreatedSession`. */
 export type RevokeTarget = { readonly sessionId: string } | { readonly token: TokenLike };
 
-/**
- * The sessions of a subject to end: all, all but one, or those of one device. An option that is
- * given and missing is refused: without it all of them end.
- */
+/** The sessions of a subject to end: all, all but one, or those of one device. */
 export interface RevokeSubjectOptions extends RevocationOptions {
-  readonly exceptSessionId?: string;
+  /** The session to exempt. An explicit `undefined` exempts none and logs a warning. */
+  readonly exceptSessionId?: string | undefined;
+  /** Only the sessions of this device. An explicit `undefined` is refused. */
   readonly deviceId?: string;
 }
 

@@ -47,8 +47,7 @@ const ATTRIBUTES_MAX = 64;
 const TIMEOUT_MS_MAX = 34_560_000_000;
 
 const REQUEST: Shape<RequestOptions> = {
-  // An empty one would mean no idempotency, also for this library's own retries.
-  requestId: name,
+  requestId: text,
   deadlineMs: within(1, DEADLINE_MS_MAX, "ms"),
   signal,
 };
@@ -119,7 +118,7 @@ export const UPDATE: Shape<UpdateOptions> = {
   ...OWNER,
   set: textsByName,
   remove: texts(0, ATTRIBUTES_MAX),
-  expectedVersion: narrowing(whole(0, Number.MAX_SAFE_INTEGER)),
+  expectedVersion: whole(0, Number.MAX_SAFE_INTEGER),
   invalidateCaches: flag,
 };
 
@@ -152,7 +151,7 @@ export const REVOKE: Shape<RevokeOptions> = { ...REVOCATION, ...OWNER };
 /** The options of `revokeSubject`. */
 export const REVOKE_SUBJECT: Shape<RevokeSubjectOptions> = {
   ...REVOCATION,
-  exceptSessionId: narrowing(text),
+  exceptSessionId: text,
   deviceId: narrowing(name),
 };
 

@@ -123,6 +123,7 @@ export class Mutations {
   async update(id: string, given: UpdateOptions): Promise<UpdatedSession> {
     const options = readOptions(given, UPDATE);
     const sessionId = readSessionId(id);
+    this.#calls.warnIfUndefined(options, "expectedVersion");
     const call = this.#calls.transport.update(
       {
         ...this.#calls.owner(options),

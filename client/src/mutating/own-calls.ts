@@ -8,6 +8,12 @@ import type { CallOptions, GetCall, Transport } from "../transport/transport.js"
 import type { RequestOptions } from "./mutation-options.js";
 import { expectedOwner, type OwnerCondition } from "./owner.js";
 
+/** The narrowing options that accept `undefined`, as in the first release, and what it means. */
+const IF_UNDEFINED = {
+  expectedVersion: "update does not check the version",
+  exceptSessionId: "revokeSubject exempts no session",
+} as const;
+
 /** The options of the client, and the one tenant that the calls are for. */
 type TenantOptions = ResolvedOptions & { readonly tenantId: string };
 
@@ -18,6 +24,8 @@ interface OwnCallParts {
   readonly cache: ValidationCache;
   readonly watch: RevocationWatch;
   readonly onChanges: (changes: Changes) => void;
+  /** The options that the client has already logged a warning about. */
+  readonly warned: Set<string>;
 }
 
 /**
@@ -31,13 +39,15 @@ export class OwnCalls {
   readonly watch: RevocationWatch;
   readonly #cache: ValidationCache;
   readonly #onChanges: (changes: Changes) => void;
+  readonly #warned: Set<string>;
 
-  constructor({ options, transport, watch, cache, onChanges }: OwnCallParts) {
+  constructor({ options, transport, watch, cache, onChanges, warned }: OwnCallParts) {
     this.options = options;
     this.transport = transport;
     this.watch = watch;
     this.#cache = cache;
     this.#onChanges = onChanges;
+    this.#warned = warned;
   }
 
   /** Tells the cache what a call changed. */
@@ -60,8 +70,20 @@ export class OwnCalls {
     }
   }
 
-  requestId(options: RequestOptions): string {
-    return options.requestId ?? this.options.randomness.requestId();
+  /** An empty id counts as none: this library's own retries need one to be idempotent. */
+  requestId({ requestId = "" }: RequestOptions): string {
+    return requestId === "" ? this.options.randomness.requestId() : requestId;
+  }
+
+  /** Warns, once per client, that an option which narrows a call is explicitly `undefined`. */
+  warnIfUndefined<Options extends object>(
+    options: Options,
+    option: keyof Options & keyof typeof IF_UNDEFINED,
+  ): void {
+    if (!(option in options) || options[option] !== undefined || this.#warned.has(option)) return;
+    this.#warned.add(option);
+    const message = `${option} is undefined, so ${IF_UNDEFINED[option]}; omit it if that is intended`;
+    this.options.logger?.warn(message, { option });
   }
 
   /** Returns the deadline and the signal of a call; `waitMs` is what it may take longer than others. */

@@ -24,26 +24,36 @@ export interface OwnerCondition {
   readonly anonymous?: boolean;
 }
 
+/** The owner of a session to create, as a caller passes it. */
+export interface GivenOwner {
+  /** The subject that the session is for, 1 to 256 bytes. @default none: it is anonymous */
+  readonly subject?: string | undefined;
+  /** True: the session is anonymous until a rotation binds it to a subject. Not with `subject`. */
+  readonly anonymous?: boolean;
+}
+
+/** Reads whose session to create; empty for an anonymous one, which is the default. */
+export function ownerToCreate(options: GivenOwner): string {
+  return "subject" in options || "anonymous" in options ? namedOwner(options) : "";
+}
+
+/** Reads the owner that a session must have; empty for nobody's, undefined for anybody's. */
+export function expectedOwner(options: OwnerCondition): string | undefined {
+  if (!("subject" in options) && options.anonymous !== true) return undefined;
+  return namedOwner(options);
+}
+
 /**
- * Reads whose session to create; empty for nobody's. A subject that is missing by mistake, as
- * in a login form without a name, must not log anybody in.
+ * Refuses `subject: undefined`. It is probably a mistake, such as a login form without a name, and
+ * must neither log anybody in nor switch an owner check off.
  */
-export function ownerToCreate({ subject, anonymous }: OwnerCondition): string {
+function namedOwner({ subject, anonymous }: GivenOwner): string {
   if (anonymous === true) {
     if (subject !== undefined) throw bothGiven();
     return "";
   }
   if (subject !== undefined) return subject;
   throw new InvalidArgumentError("subject", "a subject, or `anonymous: true` in its place");
-}
-
-/**
- * Reads the owner that a session must have; empty for nobody's, undefined for anybody's. A
- * subject that is given and missing would switch the check off, so it is refused.
- */
-export function expectedOwner(options: OwnerCondition): string | undefined {
-  if (!("subject" in options) && options.anonymous !== true) return undefined;
-  return ownerToCreate(options);
 }
 
 function bothGiven(): InvalidArgumentError {

@@ -68,7 +68,9 @@ export function readRotation(given: unknown): RotateOptions {
 
 /** Reads which session to end; undefined for a token that cannot be one. */
 export function readTarget(given: unknown): NamedTarget | undefined {
-  const read = readArgument(given, "target", nested(TARGET));
+  const read = readArgument(given, "target", (value, option) =>
+    nested(TARGET)(nameInResult(value) ?? value, option),
+  );
   if ((read.sessionId === undefined) === (read.token === undefined)) {
     throw new InvalidArgumentError("target", "either a `sessionId` or a `token`");
   }
@@ -79,6 +81,19 @@ export function readTarget(given: unknown): NamedTarget | undefined {
   const token = Token.charactersOf(read.token) ?? "";
   const sessionId = sessionIdOf(token);
   return sessionId === undefined ? undefined : { sessionId, target: { kind: "token", token } };
+}
+
+/**
+ * Returns the member that names the session in a result of this library: the id of a `Session`, or
+ * the token of a creation, rotation, recovery or exchange. In any other target an unknown member is
+ * refused, because it may be a misplaced option such as `subject`.
+ */
+function nameInResult(given: unknown): object | undefined {
+  if (typeof given !== "object" || given === null) return undefined;
+  if ("sessionId" in given) {
+    return "state" in given && "createdAtMs" in given ? { sessionId: given.sessionId } : undefined;
+  }
+  return "session" in given && "token" in given ? { token: given.token } : undefined;
 }
 
 /** Reads which of a subject's sessions to end. */

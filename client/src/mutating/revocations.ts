@@ -58,6 +58,7 @@ export class Revocations {
   async revokeSubject(of: string, given: RevokeSubjectOptions): Promise<SubjectRevocation> {
     const subject = readSubject(of);
     const options = readOptions(given, REVOKE_SUBJECT);
+    this.#calls.warnIfUndefined(options, "exceptSessionId");
     const { tenantId } = this.#calls.options;
     const call = {
       tenantId,

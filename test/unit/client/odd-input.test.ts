@@ -328,7 +328,7 @@ describe("odd input", () => {
       ["target", () => client.revoke(like({}))],
       ["target", () => client.revoke(like({ token: TOKEN, sessionId: SESSION_ID }))],
       ["target.token", () => client.revoke(like({ token: null }))],
-      ["options", () => client.create(like(undefined))],
+      ["options", () => client.create(like(null))],
       ["options", () => client.rotate(TOKEN, like(undefined))],
       ["trigger", () => client.rotate(TOKEN, like({}))],
       ["audienceClientIds", () => client.validate(TOKEN, like({ audienceClientIds: "web" }))],
@@ -368,7 +368,6 @@ describe("odd input", () => {
     const missing: [string, () => Promise<unknown>][] = [
       ["deviceId", () => client.revokeSubject("ada", like({ deviceId: undefined }))],
       ["deviceId", () => client.revokeSubject("ada", { deviceId: "" })],
-      ["exceptSessionId", () => client.revokeSubject("ada", like({ exceptSessionId: undefined }))],
       [
         "bindSubject",
         () => client.rotate(TOKEN, like({ trigger: "login", bindSubject: undefined })),
@@ -380,10 +379,8 @@ describe("odd input", () => {
         "idleTimeoutMs",
         () => client.rotate(TOKEN, like({ trigger: "login", idleTimeoutMs: undefined })),
       ],
-      ["expectedVersion", () => client.update(SESSION_ID, like({ expectedVersion: undefined }))],
       ["anonymous", () => client.revoke({ token: TOKEN }, like({ anonymous: undefined }))],
       ["subject", () => client.get(SESSION_ID, like({ subject: undefined }))],
-      ["requestId", () => client.create({ subject: "ada", requestId: "" })],
       ["audienceClientIds", () => client.validate(TOKEN, like({ audienceClientIds: undefined }))],
       ["audienceClientIds", () => client.validate(TOKEN, { audienceClientIds: [] })],
       [
