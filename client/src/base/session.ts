@@ -121,7 +121,7 @@ export interface ValidationReply {
   /** The staleness bound L of the deployment, in ms. */
   readonly maxStalenessMs: number;
   /** The token family that a valid token is of; undefined where the authority does not know it. */
-  readonly tokenFamily: Revision | undefined;
+  readonly tokenFamily?: Revision | undefined;
   /** The time for which a followed session that has idled out can be recovered, in ms. */
   readonly recoverableForMs?: number | undefined;
   readonly ended: SessionEnd | undefined;

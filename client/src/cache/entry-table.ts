@@ -12,7 +12,7 @@ export interface Facts {
   readonly superseded: boolean;
   readonly authenticationAgeMs: number | undefined;
   /** The family of the token that was answered; undefined where the authority does not know it. */
-  readonly tokenFamily: Revision | undefined;
+  readonly tokenFamily?: Revision | undefined;
 }
 
 /** One cached answer. */

@@ -1,3 +1,4 @@
+import type { Added } from "../base/added.js";
 import { ageMs, type Instant } from "../base/instant.js";
 import type { Revision } from "../base/revision.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
@@ -7,25 +8,26 @@ import type { RevocationWatch } from "../freshness/revocation-watch.js";
 import type { ValidationCounters } from "../validating/validation-counters.js";
 
 /** The state and counters of a client, for health pages and tests. */
-export interface ClientStatus {
+export interface ClientStatus extends Added<{
+  /** The number of tenants whose sessions may be kept, or `"*"` for all there are. */
+  readonly coveredTenants: number | "*";
+  /** The sessions whose ends `onEnded` awaits, and those it has given up for lack of room. */
+  readonly awaitedEnds: { readonly sessions: number; readonly dropped: number };
+}> {
   readonly state: Freshness;
   /** The staleness bound as it is known now, in ms. */
   readonly maxStalenessMs: number;
   /** Empty until the authority has answered. */
   readonly deploymentId: string;
-  /** The number of tenants whose sessions may be kept, or `"*"` for all there are. */
-  readonly coveredTenants: number | "*";
   readonly isStreaming: boolean;
   /** The time since the authority was last heard of, in ms. It proves nothing. */
   readonly silentForMs: number | undefined;
   /** The last failure of a Sync or of the stream, also if all is well since. */
-  readonly lastFailure: LastFailure | undefined;
+  readonly lastFailure?: LastFailure | undefined;
   readonly entries: number;
   readonly tombstones: number;
   readonly inFlight: number;
   readonly followers: number;
-  /** The sessions whose ends `onEnded` awaits, and those it has given up for lack of room. */
-  readonly awaitedEnds: { readonly sessions: number; readonly dropped: number };
   readonly partitions: readonly PartitionStatus[];
   readonly counters: StatusCounters;
 }
@@ -45,8 +47,13 @@ export interface PartitionStatus {
   readonly leaseAgeMs: number | undefined;
 }
 
+type RefusalCounter = "refusalsReported" | "refusalsDropped";
+
 /** The numbers of events since the client was made. */
-export interface StatusCounters extends Readonly<ValidationCounters> {
+export interface StatusCounters
+  extends
+    Readonly<Omit<ValidationCounters, RefusalCounter>>,
+    Added<Readonly<Pick<ValidationCounters, RefusalCounter>>> {
   readonly syncs: number;
   readonly syncFailures: number;
   readonly streamsOpened: number;

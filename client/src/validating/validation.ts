@@ -1,3 +1,4 @@
+import type { Added } from "../base/added.js";
 import type { FailureReason } from "../base/errors.js";
 import type { BindingField, Session, SessionEnd, ValidationOutcome } from "../base/session.js";
 
@@ -13,21 +14,7 @@ import type { BindingField, Session, SessionEnd, ValidationOutcome } from "../ba
  *   answer this old to none.
  */
 export type Validation =
-  | {
-      readonly kind: "valid";
-      readonly session: Session;
-      readonly source: "cache" | "authority";
-      readonly ageMs: number;
-      /**
-       * The time for which others may rely on this answer, in ms from when it was asked for: to the
-       * end of its lease, or of the token if that is sooner. 0 where it may not be kept.
-       */
-      readonly holdsForMs: number;
-      /** True if the token is a previous one in its grace period: rotate to get the current one. */
-      readonly superseded: boolean;
-      /** The fields of the binding that differ and for which the policy only warns. */
-      readonly bindingWarnings: readonly BindingField[];
-    }
+  | ValidResult
   | {
       readonly kind: "invalid";
       readonly outcome: Exclude<ValidationOutcome, "valid"> | "no-token";
@@ -39,3 +26,21 @@ export type Validation =
       readonly retryAfterMs?: number;
     }
   | { readonly kind: "stale"; readonly session: Session; readonly ageMs: number };
+
+/** The result for a token that may be used. */
+export interface ValidResult extends Added<{
+  /**
+   * The time for which others may rely on this answer, in ms from when it was asked for: to the
+   * end of its lease, or of the token if that is sooner. 0 where it may not be kept.
+   */
+  readonly holdsForMs: number;
+}> {
+  readonly kind: "valid";
+  readonly session: Session;
+  readonly source: "cache" | "authority";
+  readonly ageMs: number;
+  /** True if the token is a previous one in its grace period: rotate to get the current one. */
+  readonly superseded: boolean;
+  /** The fields of the binding that differ and for which the policy only warns. */
+  readonly bindingWarnings: readonly BindingField[];
+}

@@ -42,7 +42,10 @@ export interface AuthorityOptions {
   /** The path of a file that gets ended sessions as lines of JSON. @default none */
   readonly archivePath?: string | undefined;
   /** The limits of the watch, for tests that need small ones. */
-  readonly watch?: Partial<WatchOptions>;
+  readonly watch?: Partial<WatchOptions> & {
+    /** Accepted for older programs and ignored: events are no longer held back to be combined. */
+    readonly coalesceMs?: number;
+  };
   /** The limits that come before those of the configuration file. */
   readonly limits?: LimitOverrides;
   /** The ages at which connections end, for tests that cannot wait for the usual ones. */
