@@ -79,4 +79,4 @@ export type {
   ValidationReply,
 } from "./base/session.js";
 export { sessionIdOf, tokenDigest } from "./base/token.js";
-export type { Transport } from "./transport/transport.js";
+export type { CustomTransport as Transport } from "./transport/custom-transport.js";

@@ -1,3 +1,5 @@
+import { inspect } from "node:util";
+
 import type { Authority } from "#server/authority/create-authority.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -88,7 +90,7 @@ describe("a service key of the SDK", () => {
     expect(await say(clientWith(key), token.reveal())).toBe("unavailable");
   });
 
-  it.each(["", "short", `${"k".repeat(43)}\n`, "k".repeat(129), `${"k".repeat(42)}é`])(
+  it.each(["", "short", `${"k".repeat(43)}\nk`, "k".repeat(129), `${"k".repeat(42)}é`])(
     "%j is refused without being shown",
     (serviceKey) => {
       let message = "";
@@ -103,6 +105,53 @@ describe("a service key of the SDK", () => {
       );
     },
   );
+
+  it.each([
+    ["a line feed", "", "\n"],
+    ["a byte-order mark and CRLF", "\ufeff", "\r\n"],
+    ["spaces and a tab", "  ", " \t"],
+  ])("is trimmed of %s, as a string and as the result of a function", async (_, before, after) => {
+    const read = before + String(service.key) + after;
+
+    for (const client of [clientWith(read), clientWith(() => read)]) {
+      expect((await client.create({ subject: "alice" })).session.subject).toBe("alice");
+    }
+  });
+
+  it.each<[string, (key: string) => string]>([
+    ["returns two lines", (key) => `${key}\n${key}`],
+    ["returns a character outside ASCII", (key) => `${key}é`],
+    ["returns a Buffer", (key) => Buffer.from(key) as never],
+    [
+      "throws",
+      (key) => {
+        throw new Error(key);
+      },
+    ],
+  ])("whose function %s is named as the cause and never shown", async (_, read) => {
+    const key = String(service.key);
+    const logged: unknown[] = [];
+    function log(...line: unknown[]): void {
+      logged.push(line);
+    }
+    await using client = createService(authority.address, {
+      serviceKey: () => read(key),
+      deadlineMs: 30_000,
+      logger: { info: log, warn: log },
+    });
+
+    const errors = await Promise.all(
+      [client.create({ subject: "alice" }), client.ready()].map((call) =>
+        call.catch((error: unknown) => error),
+      ),
+    );
+
+    for (const error of errors) {
+      expect(error).toMatchObject({ reason: "caller-unknown", applied: "no" });
+      expect(String(error)).toContain("the serviceKey function threw or did not return a string");
+    }
+    expect(inspect([errors, logged], { depth: null, showHidden: true })).not.toContain(key);
+  });
 
   it("is in nothing that a client shows of itself (S-46)", async () => {
     const key = String(service.key);

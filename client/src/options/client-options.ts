@@ -9,9 +9,10 @@ import type { CacheLimits } from "../cache/validation-cache.js";
 import {
   type ClientCredentials,
   type ServiceKey,
-  isServiceKey,
+  toServiceKey,
   type TlsCredentials,
 } from "../transport/channel-options.js";
+import { adaptTransport, type CustomTransport } from "../transport/custom-transport.js";
 import type { Transport } from "../transport/transport.js";
 import {
   buffer,
@@ -54,7 +55,7 @@ export interface SessionClientOptions {
   /**
    * This service's key, 43 to 128 characters, for an authority that does not see its
    * certificate. A function is asked for each call, so that the key can be changed
-   * while the service runs. Never logged.
+   * while the service runs. Surrounding white space and a byte-order mark are ignored. Never logged.
    *
    * @default none: the client certificate says who calls
    */
@@ -136,7 +137,7 @@ export interface SessionClientOptions {
   /** The source of randomness, for tests. */
   readonly randomness?: Randomness;
   /** The authority itself, for tests. `target` and `credentials` are then unused. */
-  readonly transport?: Transport;
+  readonly transport?: CustomTransport;
 }
 
 /** The options with nothing left out. */
@@ -223,7 +224,8 @@ const CREDENTIALS: Kind<ClientCredentials> = (given, option) => {
 const SERVICE_KEY: Kind<ServiceKey> = (given, option) => {
   const isAsync = Object.prototype.toString.call(given) === "[object AsyncFunction]";
   if (typeof given === "function" && !isAsync) return given as () => string;
-  if (isServiceKey(given)) return given;
+  const key = toServiceKey(given);
+  if (key !== undefined) return key;
   throw new InvalidArgumentError(
     option,
     "43 to 128 printable ASCII characters, or a function that returns them",
@@ -260,6 +262,7 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
   const options = readOptions(given, CLIENT);
   const { cacheEntriesMax: entriesMax = 100_000, maxStalenessMs = STALENESS_MAX_MS } = options;
   const randomness = options.randomness ?? systemRandomness;
+  const clock = options.clock ?? systemClock;
   if (options.transport === undefined) {
     for (const option of ["target", "watchTarget"] as const) {
       readArgument(options[option] ?? options.target, option, ADDRESS);
@@ -293,9 +296,9 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
     logger: options.logger && quiet(options.logger),
     meterProvider: options.meterProvider,
     tracer: options.tracerProvider?.getTracer("@coatcheck/client", SDK_VERSION),
-    clock: options.clock ?? systemClock,
+    clock,
     randomness,
-    transport: options.transport,
+    transport: options.transport && adaptTransport(options.transport, clock),
   };
 }
 

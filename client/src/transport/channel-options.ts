@@ -5,7 +5,8 @@ import {
   type ChannelOptions,
   type ClientOptions,
   InterceptingCall,
-  type Metadata,
+  type Listener,
+  status,
 } from "@grpc/grpc-js";
 
 /** Certificates by which the client knows the authority, and by which it identifies itself. */
@@ -72,15 +73,13 @@ export function toChannelCredentials(given: ClientCredentials): ChannelCredentia
   return omitIpServerName(credentials.createSsl(rootCertificates, privateKey, certificateChain));
 }
 
-/** True if a value can be a service key: 43 to 128 printable ASCII characters. */
-export function isServiceKey(given: unknown): given is string {
-  return typeof given === "string" && /^[\x21-\x7e]{43,128}$/.test(given);
-}
-
-/** Adds the key to a call. If the key cannot be had, none is sent and the authority refuses. */
-function authorize(metadata: Metadata, key: ServiceKey): void {
-  const current = typeof key === "string" ? key : currentKey(key);
-  if (current !== undefined) metadata.set("authorization", `Bearer ${current}`);
+/**
+ * Returns a service key without the white space and byte-order mark that a file may add, or
+ * undefined if the rest is not 43 to 128 printable ASCII characters.
+ */
+export function toServiceKey(given: unknown): string | undefined {
+  const key = typeof given === "string" ? given.trim() : "";
+  return /^[\x21-\x7e]{43,128}$/.test(key) ? key : undefined;
 }
 
 function currentKey(read: () => unknown): string | undefined {
@@ -88,11 +87,24 @@ function currentKey(read: () => unknown): string | undefined {
     const key = read();
     // A promise is no key, and if it fails, nobody else listens.
     if (typeof key === "object") Promise.resolve(key).catch(() => undefined);
-    return isServiceKey(key) ? key : undefined;
+    return toServiceKey(key);
   } catch {
     return undefined;
   }
 }
+
+/**
+ * A call without a usable key is still sent, because a client certificate may identify the caller.
+ * If the authority refuses the call, this listener names the cause.
+ */
+const EXPLAIN_MISSING_KEY: Listener = {
+  onReceiveStatus: (received, next) => {
+    const details =
+      "no service key was sent, because the serviceKey function threw or did not return a string " +
+      "of 43 to 128 printable ASCII characters";
+    next(received.code === status.UNAUTHENTICATED ? { ...received, details } : received);
+  },
+};
 
 /**
  * Adds the service key to a channel's options, to be sent in every call. The key
@@ -111,8 +123,9 @@ export function withServiceKey(
       (callOptions, nextCall) =>
         new InterceptingCall(nextCall(callOptions), {
           start: (metadata, listener, next) => {
-            authorize(metadata, key);
-            next(metadata, listener);
+            const current = typeof key === "string" ? key : currentKey(key);
+            if (current !== undefined) metadata.set("authorization", `Bearer ${current}`);
+            next(metadata, current === undefined ? EXPLAIN_MISSING_KEY : listener);
           },
         }),
     ],

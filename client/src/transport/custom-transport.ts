@@ -1,0 +1,152 @@
+import type { Added } from "../base/added.js";
+import type { Clock } from "../base/clock.js";
+import { SessionAuthorityError } from "../base/errors.js";
+import type { Session } from "../base/session.js";
+import { NOTHING_FOUND, sessionNotFound } from "./owned-session.js";
+import type { CallOptions, GetCall, LifetimeCall, Transport } from "./transport.js";
+
+/** The methods that the first release did not have. */
+const NEWER_METHODS = [
+  "reportRefusals",
+  "history",
+  "recover",
+  "exchange",
+  "revokeImported",
+  "revokeTenant",
+] as const;
+
+type NewerMethod = (typeof NEWER_METHODS)[number];
+
+/**
+ * A transport that a program supplies. It has one of two shapes:
+ *
+ * - Current: it has the methods `reportRefusals`, `history`, `recover`, `exchange`, `revokeImported`
+ *   and `revokeTenant`, and `get` receives `{ sessionId, tenantId, subject, keys, prefix }`.
+ * - Older: it has none of these methods, and `get` receives the session id. A call that needs a
+ *   newer method or option fails as `not-implemented` and is not sent.
+ *
+ * Every promise rejects with a `SessionAuthorityError` and nothing else.
+ */
+export interface CustomTransport
+  extends Omit<Transport, NewerMethod | "get">, Added<Pick<Transport, NewerMethod>> {
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- no other type lets programs of both shapes implement and call it
+  get(call: any, options: CallOptions): Promise<Session>;
+}
+
+/** Returns a transport of the current shape as it is, and wraps one of the older shape. */
+export function adaptTransport(custom: CustomTransport, clock: Clock): Transport {
+  const isCurrent = NEWER_METHODS.some(
+    (method) => typeof Reflect.get(custom, method) === "function",
+  );
+  return isCurrent
+    ? (custom as Transport)
+    : { ...olderCalls(custom), ...ownedCalls(custom, clock) };
+}
+
+type OwnedMethod = "get" | "update" | "revoke";
+
+function olderCalls(older: CustomTransport): Omit<Transport, OwnedMethod> {
+  return {
+    validate: async (call, options) => {
+      refuseIfGiven({ validateAnyTenant: call.anyTenant, "a followed session": call.followed });
+      return await older.validate(call, options);
+    },
+    create: async (call, options) => {
+      refuseLifetime(call);
+      return await older.create(call, options);
+    },
+    rotate: async (call, options) => {
+      refuseLifetime(call);
+      refuseIfGiven({ policy: call.policy === "" ? undefined : call.policy, device: call.device });
+      return await older.rotate(call, options);
+    },
+    touch: (uses, options) => older.touch(uses, options),
+    // The caller filters the page by device.
+    list: (call, options) => older.list(call, options),
+    revokeSubject: (call, options) => older.revokeSubject(call, options),
+    sync: (call, options) => older.sync(call, options),
+    watch: (call, listener) => older.watch(call, listener),
+    close: () => {
+      older.close();
+    },
+    reportRefusals: () => Promise.reject(unsupported("reportRefusals")),
+    history: () => Promise.reject(unsupported("history")),
+    recover: () => Promise.reject(unsupported("recover")),
+    exchange: () => Promise.reject(unsupported("exchange")),
+    revokeImported: () => Promise.reject(unsupported("revokeImported")),
+    revokeTenant: () => Promise.reject(unsupported("revokeTenant")),
+  };
+}
+
+/** The calls that name a session by its id. The older shape checks neither tenant nor subject. */
+function ownedCalls(older: CustomTransport, clock: Clock): Pick<Transport, OwnedMethod> {
+  /** Returns the options for the rest of a change, or undefined if the session is another tenant's. */
+  async function checkTenant(
+    call: GetCall,
+    options: CallOptions,
+  ): Promise<CallOptions | undefined> {
+    const endsAtMs = clock.monotonicMs() + options.deadlineMs;
+    const session = await readIfPossible(older, call.sessionId, options);
+    if (session !== undefined && session.tenantId !== call.tenantId) return undefined;
+    return { ...options, deadlineMs: endsAtMs - clock.monotonicMs() };
+  }
+  return {
+    // The caller checks the tenant of the result.
+    get: async (call, options) => {
+      refuseOwner(call);
+      refuseIfGiven({ keys: call.keys, prefix: call.prefix });
+      return await older.get(call.sessionId, options);
+    },
+    update: async (call, options) => {
+      refuseOwner(call);
+      const rest = await checkTenant(call, options);
+      if (rest === undefined) throw sessionNotFound(call.sessionId);
+      return await older.update(call, rest);
+    },
+    revoke: async (call, options) => {
+      refuseOwner(call);
+      if (call.target.kind === "token") return await older.revoke(call, options);
+      const rest = await checkTenant({ ...call, sessionId: call.target.sessionId }, options);
+      return rest === undefined ? NOTHING_FOUND : await older.revoke(call, rest);
+    },
+  };
+}
+
+/** Returns undefined if there is no such session, or if the transport's `get` is only a stub. */
+async function readIfPossible(
+  older: CustomTransport,
+  sessionId: string,
+  options: CallOptions,
+): Promise<Session | undefined> {
+  try {
+    return await older.get(sessionId, options);
+  } catch (thrown) {
+    const reason = thrown instanceof SessionAuthorityError ? thrown.reason : "not-implemented";
+    if (reason === "session-not-found" || reason === "not-implemented") return undefined;
+    throw thrown;
+  }
+}
+
+function refuseOwner({ subject }: Pick<GetCall, "subject">): void {
+  refuseIfGiven({ "an owner condition (subject or anonymous)": subject });
+}
+
+function refuseLifetime({ idleTimeoutMs, absoluteTimeoutMs, notAfterMs }: LifetimeCall): void {
+  refuseIfGiven({ idleTimeoutMs, absoluteTimeoutMs, notAfterMs });
+}
+
+/** Refuses a call with an option that the older shape would silently ignore. */
+function refuseIfGiven(options: Readonly<Record<string, unknown>>): void {
+  const given = Object.keys(options).find((name) => options[name] !== undefined);
+  if (given !== undefined) throw unsupported(given);
+}
+
+function unsupported(feature: string): SessionAuthorityError {
+  return new SessionAuthorityError({
+    reason: "not-implemented",
+    applied: "no",
+    message:
+      `Cannot use ${feature}: the custom transport has the older shape, so nothing was sent. ` +
+      `Implement the current Transport interface, including ${NEWER_METHODS.join(", ")}`,
+  });
+}
