@@ -56,7 +56,7 @@ export type {
   Requirements,
   ValidateOptions,
 } from "./validating/validate-options.js";
-export type { Validation } from "./validating/validation.js";
+export type { Validation, ValidResult } from "./validating/validation.js";
 
 // For libraries
 export { systemClock, type Clock, type Timer } from "./base/clock.js";

@@ -147,7 +147,7 @@ describe("a creation without a subject", () => {
     const { session } = await acme.create({ anonymous: true });
 
     expect(session.subject).toBe("");
-    await expect(acme.create({ anonymous: true, subject: "ada" } as never)).rejects.toMatchObject({
+    await expect(acme.create({ anonymous: true, subject: "ada" })).rejects.toMatchObject({
       name: "InvalidArgumentError",
       option: "anonymous",
     });
