@@ -124,6 +124,7 @@ paths:
                     attributes: {},
                   }
         "400": { description: The body is not as described. }
+        "413": { description: The body is larger than 1 MiB. The connection is closed. }
         "401": *unauthorized
         "403": *forbidden
         "503": *unavailable

@@ -3,6 +3,14 @@ import type { IncomingMessage, OutgoingHttpHeaders, RequestListener } from "node
 
 import { z } from "zod";
 
+import {
+  BODY_BYTES_MAX,
+  endUnread,
+  isChunked,
+  isDeclaredTooLarge,
+  readBody,
+} from "../base/http-body.js";
+import { decodeText } from "../base/text.js";
 import type { Decider, Decision, ProxyRequest } from "./decider.js";
 import { identityHeaders } from "./identity.js";
 import { renderOpenApi } from "./openapi-page.js";
@@ -24,12 +32,14 @@ interface ApiParts {
 /** A route: its method, unless it takes any, and its answer. */
 type Route = readonly [
   string | undefined,
-  (request: IncomingMessage, rule: string) => Reply | Promise<Reply>,
+  (request: IncomingMessage, rule: string, body: Buffer) => Reply | Promise<Reply>,
 ];
 
 const CONTRACT = new URL("../../edge/openapi.yaml", import.meta.url);
 /** The body of a validation, in bytes: a token, an address and a user agent. */
-const BODY_BYTES_MAX = 16_384;
+const JSON_BYTES_MAX = 16_384;
+
+const NO_BODY = Buffer.alloc(0);
 
 const presented = z.strictObject({
   token: z.string(),
@@ -44,24 +54,29 @@ export function createHttpApi(parts: ApiParts): RequestListener {
   async function answer(request: IncomingMessage): Promise<Reply> {
     const [path = ""] = (request.url ?? "").split("?", 1);
     const [, start = path, rule = ""] = /^(\/v1\/[a-z]+\/)(.*)$/.exec(path) ?? [];
+    const body = await bodyOf(request, start);
+    if (body === undefined) return mistake(413, `The body must be at most ${BODY_BYTES_MAX} bytes`);
     const [method = request.method, reply] = routes.get(start) ?? [];
     if (reply === undefined) return mistake(404, "There is no such path: see /docs");
     if (method !== request.method)
       return { ...mistake(405, `Use the method ${String(method)}`), headers: { allow: method } };
-    return await reply(request, rule);
+    return await reply(request, rule, body);
   }
 
   return (request, response) => {
     answer(request)
       .then(({ status, headers, body = "" }) => {
         const text = typeof body === "string" ? body : JSON.stringify(body);
+        const isUnread = !request.complete && (isChunked(request) || isDeclaredTooLarge(request));
         response.writeHead(status, {
           "cache-control": "no-store",
           ...(typeof body !== "string" && { "content-type": "application/json" }),
           ...(status !== 204 && { "content-length": Buffer.byteLength(text) }),
+          ...(isUnread && { connection: "close" }),
           ...headers,
         });
-        response.end(text);
+        if (isUnread) endUnread(response, text);
+        else response.end(text);
       })
       // Its sender has hung up within the body.
       .catch(() => response.destroy());
@@ -97,7 +112,7 @@ function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
           { status: 204 },
         ),
     ],
-    "/v1/validate/": ["POST", async (request, rule) => await validate(decider, request, rule)],
+    "/v1/validate/": ["POST", async (_, rule, body) => await validate(decider, body, rule)],
     "/.well-known/jwks.json": [
       "GET",
       async () => ({ status: 200, body: { keys: await publicKeys() } }),
@@ -128,12 +143,12 @@ function forwarded({ headers }: IncomingMessage): Pick<ProxyRequest, "header" | 
   };
 }
 
-async function validate(decider: Decider, request: IncomingMessage, rule: string): Promise<Reply> {
-  const { data } = presented.safeParse(await readJson(request));
+async function validate(decider: Decider, body: Buffer, rule: string): Promise<Reply> {
+  const { data } = presented.safeParse(parseJson(body));
   if (data === undefined) {
     return mistake(
       400,
-      `The body must be JSON of at most ${BODY_BYTES_MAX} bytes, with the texts token and, if known, ip_address and user_agent`,
+      `The body must be JSON of at most ${JSON_BYTES_MAX} bytes, with the texts token and, if known, ip_address and user_agent`,
     );
   }
   const headers = new Map([
@@ -144,16 +159,27 @@ async function validate(decider: Decider, request: IncomingMessage, rule: string
   return asJson(await decider.decide({ ...described, rule, method: "GET", action: "pass" }));
 }
 
-/** Reads a body; undefined if it is too long or no JSON. */
-async function readJson(request: IncomingMessage): Promise<unknown> {
-  const parts: Buffer[] = [];
-  let bytes = 0;
-  for await (const part of request as AsyncIterable<Buffer>) {
-    bytes += part.length;
-    if (bytes <= BODY_BYTES_MAX) parts.push(part);
-  }
+/** Reads the body if the route uses it or its length is unknown. Undefined: it is too large. */
+async function bodyOf(request: IncomingMessage, route: string): Promise<Buffer | undefined> {
+  if (isForwardAuth(request, route)) return NO_BODY;
+  if (isDeclaredTooLarge(request)) return undefined;
+  return route === "/v1/validate/" || isChunked(request) ? await readBody(request) : NO_BODY;
+}
+
+/**
+ * True for a proxy's check of another request. It may repeat the Content-Length of that request
+ * without sending the body, as nginx does by default, so a large upload must still get a decision.
+ */
+function isForwardAuth({ method, headers }: IncomingMessage, route: string): boolean {
+  if (route !== "/v1/auth/") return false;
+  const isForwarded = Object.keys(headers).some((name) => name.startsWith("x-forwarded-"));
+  return isForwarded || method === "GET" || method === "HEAD";
+}
+
+/** Undefined if the body is too long or not JSON. */
+function parseJson(body: Buffer): unknown {
   try {
-    return bytes > BODY_BYTES_MAX ? undefined : JSON.parse(Buffer.concat(parts).toString());
+    return body.length > JSON_BYTES_MAX ? undefined : JSON.parse(decodeText(body));
   } catch {
     return undefined;
   }

@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
 
 import { systemClock } from "../base/clock.js";
+import { continueSmallBodies } from "../base/http-body.js";
 import type { ListenAddress } from "../base/listen-address.js";
 import { within } from "../base/within.js";
 import { bind } from "../transport/bind.js";
@@ -25,6 +26,8 @@ const HTTP_OPTIONS = {
   maxHeaderSize: 65_536,
   headersTimeout: 10_000,
   requestTimeout: 10_000,
+  // By default Node enforces those two only every 30 s.
+  connectionsCheckingInterval: 1000,
   // Longer than proxies keep a connection: one that the edge closes may be taken at that moment.
   keepAliveTimeout: 300_000,
 };
@@ -38,6 +41,7 @@ export async function listenHttp(
     if (!server.listening) response.setHeader("connection", "close");
     answer(request, response);
   });
+  continueSmallBodies(server);
   server.maxConnections = CONNECTIONS_MAX;
   // Node would drop those beyond a number without a word, and the proxy's own may be the last.
   server.maxHeadersCount = 0;

@@ -9,6 +9,12 @@ import { createServer as createTlsServer, type Server as TlsServer } from "node:
 import type { SecureContextOptions } from "node:tls";
 
 import { traceOf } from "../base/error-trace.js";
+import {
+  continueSmallBodies,
+  endUnread,
+  isChunked,
+  isDeclaredTooLarge,
+} from "../base/http-body.js";
 import type { Log } from "../base/log.js";
 import type { Metrics } from "./exposition.js";
 
@@ -61,6 +67,7 @@ export async function startMetricsServer(options: MetricsServerOptions): Promise
   const { server, release } = createListener(options, (request, response) => {
     answer(request, response, scrape);
   });
+  continueSmallBodies(server);
   server.maxConnections = CONNECTIONS_MAX;
   const port = await listenOn(server, listen);
   const name = listen.host.includes(":") ? `[${listen.host}]` : listen.host;
@@ -123,7 +130,11 @@ function sharedScrape(metrics: Metrics, log: Log): Scrape {
 }
 
 function answer(request: IncomingMessage, response: ServerResponse, scrape: Scrape): void {
-  // A body is not read: whoever sends one is no scraper.
+  // A scrape has no body, so one of unknown length is refused like a large one.
+  if (isDeclaredTooLarge(request) || isChunked(request)) {
+    endUnread(response.writeHead(413, { connection: "close", "content-length": 0 }), "");
+    return;
+  }
   request.resume();
   if (request.url?.split("?", 1)[0] !== PATH) {
     response.writeHead(404).end();
