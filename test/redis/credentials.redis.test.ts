@@ -8,6 +8,7 @@ import { systemClock } from "#server/base/clock.js";
 import { silentLog } from "#server/base/log.js";
 import { redisCredentials } from "#server/configuration/redis-credentials.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
@@ -35,7 +36,10 @@ describe("a password in a file", () => {
   });
 
   /** A Redis with a user `rt` whose password is "first", and a store that reads it from the file. */
-  async function start(kind: "redis" | "redis+cluster"): Promise<void> {
+  async function start(
+    kind: "redis" | "redis+cluster",
+    [password, text] = ["first", "first\n"],
+  ): Promise<void> {
     const config =
       kind === "redis"
         ? {}
@@ -51,8 +55,8 @@ describe("a password in a file", () => {
       await admin.cluster("ADDSLOTSRANGE", 0, 16_383);
       await eventually(async () => (await admin.cluster("INFO")).includes("cluster_state:ok"));
     }
-    await allow(">first");
-    write("first\n");
+    await allow(`>${password}`);
+    write(text);
     const passwordPath = join(folder, "password");
     store = createRedisStore({
       dangerousRedis: true,
@@ -113,6 +117,26 @@ describe("a password in a file", () => {
       expect(await admin.call("CLIENT", "LIST")).toMatch(/user=rt/);
     },
   );
+
+  it.each([
+    ["redis", "first", "\ufefffirst\r\n"],
+    ["redis", "first", "first \n\n"],
+    ["redis+cluster", "first", " first\n"],
+    ["redis", " first ", " first \n"],
+    ["redis", "\ufefffirst", "\ufefffirst"],
+  ] as const)("logs in to %s with the password %j from the file %j", async (kind, ...login) => {
+    await start(kind, [...login]);
+    const files = { passwordPath: join(folder, "password"), caPath: undefined };
+
+    await eventually(answers);
+    const findings = await inspectRedis({
+      url: `${kind}://rt:@127.0.0.1:${server.port}`,
+      namespace: "cc:",
+      clock: systemClock,
+      credentials: redisCredentials(files, silentLog),
+    });
+    expect(findings).not.toEqual([]);
+  });
 
   it("goes on with the last one while the file cannot be read", async () => {
     await start("redis");

@@ -1,4 +1,5 @@
-import { readFileSync, statSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { dirname } from "node:path";
 
 /**
  * The error of a file that was not read. `why` fits after "it", as in "cannot be read
@@ -39,4 +40,14 @@ export function readSmallFile(path: string, bytesMax: number): Buffer {
     const code = error instanceof Error && "code" in error ? String(error.code) : "unknown";
     throw new UnreadableFileError(path, `cannot be read (${code})`);
   }
+}
+
+/**
+ * Names the file of a secret in a message: by its path if the file or its directory exists, and
+ * otherwise by `description`, because the secret itself may have been given in place of a path.
+ */
+export function nameOfSecretFile(path: string, description: string): string {
+  const directory = dirname(path);
+  const isPath = existsSync(path) || (directory.length > 1 && existsSync(directory));
+  return isPath ? path : description;
 }

@@ -2,7 +2,8 @@ import { createSecretKey, type KeyObject } from "node:crypto";
 
 import { z } from "zod";
 
-import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { UnreadableFileError } from "../base/small-file.js";
+import { readSecretFile } from "../base/text.js";
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
 import { name } from "./fields.js";
 
@@ -48,7 +49,7 @@ export function readKeyring(
 function readKey(field: string, path: string): KeyObject {
   let text: string;
   try {
-    text = readSmallFile(path, KEY_FILE_BYTES_MAX).toString("latin1").trim();
+    text = readSecretFile(path, KEY_FILE_BYTES_MAX);
   } catch (error) {
     if (!(error instanceof UnreadableFileError)) throw error;
     throw new RangeError(`${field}: it ${error.why}`);

@@ -1,5 +1,6 @@
 import type { Log } from "../base/log.js";
-import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { decodeText } from "../base/text.js";
 import type { RedisCredentials } from "../store/redis/link/connection.js";
 import { CertificateError, readCertificates } from "../transport/certificate-files.js";
 
@@ -42,25 +43,37 @@ export function redisCredentials(files: RedisCredentialFiles, log: Log): () => R
 }
 
 function read({ passwordPath, caPath }: RedisCredentialFiles): RedisCredentials {
+  const [password, ...others] = passwordPath === undefined ? [] : readPasswords(passwordPath);
   return {
-    password: passwordPath === undefined ? undefined : readPassword(passwordPath),
+    password,
+    ...(others.length > 0 && { otherPasswords: others }),
     tlsAuthority: caPath === undefined ? undefined : readCertificates(caPath),
   };
 }
 
-function readPassword(path: string): string {
-  const password = readLine(path).replace(/\r?\n$/, "");
-  if (password === "" || /[\r\n]/.test(password)) {
+/**
+ * Returns what a file may mean, in the order to try. A space at either end may be part of the
+ * password or a slip, and Redis may have been given the file's bytes with their byte-order mark.
+ */
+function readPasswords(path: string): readonly string[] {
+  const bytes = readBytes(path);
+  const lines = decodeText(bytes).split("\n");
+  const [line, second] = lines.filter((each) => each.trim() !== "");
+  const undecoded = bytes.toString("utf8").replace(/\r?\n$/, "");
+  const readings = [line, line?.trim(), /[\r\n]/.test(undecoded) ? undefined : undecoded];
+  const passwords = readings.filter((reading): reading is string => Boolean(reading));
+  if (passwords.length === 0 || second !== undefined) {
     throw new PasswordFileError(`Cannot use ${path}: it must hold one line with a password`);
   }
-  return password;
+  return [...new Set(passwords)];
 }
 
-function readLine(path: string): string {
+function readBytes(path: string): Buffer {
   try {
-    return readSmallFile(path, PASSWORD_BYTES_MAX).toString("utf8");
+    return readSmallFile(path, PASSWORD_BYTES_MAX);
   } catch (error) {
     if (!(error instanceof UnreadableFileError)) throw error;
-    throw new PasswordFileError(`Cannot use ${path}: it ${error.why}`);
+    const name = nameOfSecretFile(path, "the file that COATCHECK_REDIS_PASSWORD_FILE names");
+    throw new PasswordFileError(`Cannot use ${name}: it ${error.why}`);
   }
 }

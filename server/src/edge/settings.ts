@@ -2,7 +2,9 @@ import { createPrivateKey, type KeyObject } from "node:crypto";
 
 import { expressSessionCookie, type GateOptions, type Rule } from "@coatcheck/client/http";
 
+import { PemError, readPem } from "../base/pem.js";
 import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { decodeText } from "../base/text.js";
 import { ConfigurationFileError, parseYaml } from "../configuration/read-file.js";
 import { type EdgeFile, edgeSchema } from "./schema.js";
 import { Signer } from "./signer.js";
@@ -34,6 +36,15 @@ type Locate = (named: string) => string;
 /** Far more than a key or a secret takes. */
 const SECRET_BYTES_MAX = 4_096;
 
+/** The number of secrets that the SDK takes, and the least length of each. */
+interface SecretBounds {
+  readonly countMax: number;
+  readonly bytesMin: number;
+}
+
+const CSRF_SECRETS: SecretBounds = { countMax: 4, bytesMin: 32 };
+const EXPRESS_SECRETS: SecretBounds = { countMax: 16, bytesMin: 1 };
+
 /** Reads a file's text, and the files that it names. Throws `ConfigurationFileError`. */
 export function readSettings(text: string, locate: Locate): EdgeSettings {
   const file = parseYaml(text, edgeSchema);
@@ -47,7 +58,7 @@ export function readSettings(text: string, locate: Locate): EdgeSettings {
     }
   }
   const tenants = new Set([file.tenant, ...[...rules.values()].map(({ tenantId }) => tenantId)]);
-  const keys = readSecrets(locate, "assertions.key_files", assertions?.key_files ?? []).map(toKey);
+  const keys = readFiles(locate, "assertions.key_files", assertions?.key_files ?? []).map(toKey);
   return {
     rules,
     gateOptions: toGateOptions(file, locate),
@@ -80,9 +91,16 @@ function toGateOptions(
   { cookie, csrf, express_session: old }: EdgeFile,
   locate: Locate,
 ): GateOptions<EdgeRule> {
-  const secrets = csrf.secret_files && readSecrets(locate, "csrf.secret_files", csrf.secret_files);
+  const secrets =
+    csrf.secret_files &&
+    secretsOf(readFiles(locate, "csrf.secret_files", csrf.secret_files), CSRF_SECRETS);
   const imported = old && {
-    ...expressSessionCookie(readSecrets(locate, "express_session.secret_files", old.secret_files)),
+    ...expressSessionCookie(
+      secretsOf(
+        readFiles(locate, "express_session.secret_files", old.secret_files),
+        EXPRESS_SECRETS,
+      ),
+    ),
     name: old.name,
   };
   return {
@@ -104,12 +122,12 @@ function toGateOptions(
 }
 
 /** Reads files. An error shows no path: what stands there by mistake may be the secret itself. */
-function readSecrets(locate: Locate, key: string, paths: readonly string[]): string[] {
+function readFiles(locate: Locate, key: string, paths: readonly string[]): Buffer[] {
   return paths.map((path, index) => {
     try {
-      const secret = readSmallFile(locate(path), SECRET_BYTES_MAX).toString("utf8").trim();
-      if (secret === "") throw new ConfigurationFileError(`${key}[${index}]: it is empty`);
-      return secret;
+      const bytes = readSmallFile(locate(path), SECRET_BYTES_MAX);
+      if (decodeText(bytes).trim() !== "") return bytes;
+      throw new ConfigurationFileError(`${key}[${index}]: it is empty`);
     } catch (error) {
       if (!(error instanceof UnreadableFileError)) throw error;
       throw new ConfigurationFileError(`${key}[${index}]: it ${error.why}`);
@@ -117,14 +135,32 @@ function readSecrets(locate: Locate, key: string, paths: readonly string[]): str
   });
 }
 
-function toKey(pem: string, index: number): KeyObject {
+/**
+ * Reads the secrets of files. One line of text is decoded; anything else, such as random bytes, is
+ * taken as UTF-8. The two readings differ for UTF-16. Earlier versions signed with the second, so it
+ * is still accepted if the list has room for it.
+ */
+function secretsOf(files: readonly Buffer[], { countMax, bytesMin }: SecretBounds): string[] {
+  const asUtf8 = files.map((bytes) => bytes.toString("utf8").trim());
+  const decoded = files.map((bytes, index) => {
+    const text = decodeText(bytes).trim();
+    const isText = /^[ -~\u00a0-\u052f]+$/.test(text) && Buffer.byteLength(text) >= bytesMin;
+    return isText ? text : (asUtf8[index] ?? "");
+  });
+  return [...new Set([...decoded, ...asUtf8])].slice(0, countMax);
+}
+
+function toKey(bytes: Buffer, index: number): KeyObject {
+  let cause = "";
   try {
-    const key = createPrivateKey(pem);
+    const key = createPrivateKey(readPem(bytes, "PRIVATE KEY"));
     if (key.asymmetricKeyType === "ed25519") return key;
-  } catch {
-    // It is told below, in other words than OpenSSL's.
+    cause = `, but its type is ${String(key.asymmetricKeyType)}`;
+  } catch (error) {
+    // OpenSSL's own messages name no cause that a person could act on.
+    if (error instanceof PemError) cause = `, but it ${error.why}`;
   }
   throw new ConfigurationFileError(
-    `assertions.key_files[${index}]: it must be a private Ed25519 key in PEM`,
+    `assertions.key_files[${index}]: it must be a private Ed25519 key in PEM${cause}`,
   );
 }

@@ -6,7 +6,8 @@ import { experimental, type ServerCredentials } from "@grpc/grpc-js";
 import { systemClock } from "../base/clock.js";
 import { type FileWatch, watchFiles } from "../base/file-watch.js";
 import type { Log } from "../base/log.js";
-import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { PemError, readPem } from "../base/pem.js";
+import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/small-file.js";
 
 /*
  * Reads the authority's certificates from files, and reads them again when they change.
@@ -171,7 +172,7 @@ function expiriesOf(pem: Buffer): number[] {
  */
 export function readIdentity(certPath: string, keyPath: string): { cert: Buffer; key: Buffer } {
   const cert = readCertificates(certPath);
-  const key = readPem(keyPath, "PRIVATE KEY");
+  const key = readPemFile(keyPath, "PRIVATE KEY");
   try {
     // Throws where the key is another certificate's.
     tls.createSecureContext({ cert, key });
@@ -201,7 +202,7 @@ function refuseExpired(cert: Buffer, path: string): void {
  * error, and turn away whoever the others vouch for.
  */
 export function readCertificates(path: string): Buffer {
-  const pem = readPem(path, "CERTIFICATE");
+  const pem = readPemFile(path, "CERTIFICATE");
   const text = pem.toString("latin1");
   const found = text.match(CERTIFICATE) ?? [];
   const begun = text.split("BEGIN CERTIFICATE").length - 1;
@@ -221,18 +222,14 @@ function isCertificate(pem: string): boolean {
   }
 }
 
-function readPem(path: string, label: string): Buffer {
-  let pem: Buffer;
+function readPemFile(path: string, label: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
   try {
-    pem = readSmallFile(path, PEM_BYTES_MAX);
+    return Buffer.from(readPem(readSmallFile(path, PEM_BYTES_MAX), label));
   } catch (error) {
-    if (!(error instanceof UnreadableFileError)) throw error;
-    throw new CertificateError(`Cannot use ${path}: it ${error.why}`);
+    if (!(error instanceof UnreadableFileError || error instanceof PemError)) throw error;
+    const name = label === "CERTIFICATE" ? path : nameOfSecretFile(path, "the TLS key file");
+    throw new CertificateError(`Cannot use ${name}: it ${error.why}`);
   }
-  if (!pem.includes(`${label}-----`)) {
-    throw new CertificateError(`Cannot use ${path}: it has no ${label} in PEM`);
-  }
-  return pem;
 }
 
 function isSame(a: CertificateSet, b: CertificateSet): boolean {

@@ -28,6 +28,17 @@ describe("the keys of a configuration", () => {
     expect(() => readKeyring(section)).toThrow(new RangeError(`encryption.${why}`));
   });
 
+  it.each(["utf8", "utf16le"] as const)("are read from %s with a byte-order mark", (encoding) => {
+    const [key, file] = [randomBytes(32), join(folder, encoding)];
+    writeFileSync(file, `\ufeff${key.toString("base64")}\r\n`, encoding);
+
+    expect(
+      readKeyring({ keys: [{ id: "a", file }] })
+        .keys.get("a")
+        ?.export(),
+    ).toEqual(key);
+  });
+
   it("keep their ids while the process runs", () => {
     const before = readKeyring({ keys: [newKey()] });
 

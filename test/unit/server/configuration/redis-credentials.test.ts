@@ -19,7 +19,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-function read(text: string, log: Log = silentLog): ReturnType<typeof redisCredentials> {
+function read(text: string | Buffer, log: Log = silentLog): ReturnType<typeof redisCredentials> {
   writeFileSync(passwordPath, text);
   return redisCredentials({ passwordPath, caPath: undefined }, log);
 }
@@ -29,6 +29,9 @@ describe("the credentials for Redis (S-49)", () => {
     ["hunter2", "hunter2"],
     ["hunter2\n", "hunter2"],
     ["hunter2\r\n", "hunter2"],
+    ["\ufeffhunter2\r\n", "hunter2"],
+    ["\nhunter2\n \n", "hunter2"],
+    [Buffer.from("\ufeffhunter2\r\n", "utf16le"), "hunter2"],
     [" with spaces: and colons ", " with spaces: and colons "],
   ])("take the line %j for the password %j", (text, password) => {
     expect(read(text)().password).toBe(password);
@@ -52,6 +55,14 @@ describe("the credentials for Redis (S-49)", () => {
     const missing = { passwordPath: join(folder, "missing"), caPath: undefined };
 
     expect(() => redisCredentials(missing, silentLog)).toThrow(/cannot be read \(ENOENT\)$/);
+  });
+
+  it("do not show a password that was given in place of its path", () => {
+    const pasted = { passwordPath: "hunter2", caPath: undefined };
+
+    expect(() => redisCredentials(pasted, silentLog)).toThrow(
+      /^Cannot use the file that COATCHECK_REDIS_PASSWORD_FILE names: it cannot be read \(ENOENT\)$/,
+    );
   });
 
   it("refuse at the start an authority that is none", () => {

@@ -59,7 +59,12 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
     ];
   } catch (error) {
     if (refusal !== undefined) return [refusal];
-    throw new InspectionError(reasonOf(codeOf(error) ?? trouble));
+    const code = codeOf(error) ?? trouble;
+    const { otherPasswords: [password, ...otherPasswords] = [], ...rest } = credentials?.() ?? {};
+    if (code !== "WRONGPASS" || password === undefined) throw new InspectionError(reasonOf(code));
+    client.disconnect();
+    const next = { ...rest, password, otherPasswords };
+    return await inspectRedis({ ...options, credentials: () => next });
   } finally {
     client.disconnect();
   }

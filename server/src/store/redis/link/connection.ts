@@ -22,6 +22,8 @@ export interface RedisTarget {
 export interface RedisCredentials {
   /** In place of the URL's. */
   readonly password?: string | undefined;
+  /** Other readings of an ambiguous password file, tried in turn if Redis refuses the password. */
+  readonly otherPasswords?: readonly string[];
   /** The authority that signs the certificate of Redis, in PEM. Undefined: those of the system. */
   readonly tlsAuthority?: Buffer | undefined;
 }
@@ -177,9 +179,7 @@ function sharedOptions(options: ClientOptions): Omit<RedisOptions, "replyMapping
 function createClient(target: RedisTarget, options: ClientOptions): ScriptClient {
   const { scripts, credentials = noCredentials } = options;
   const shared = sharedOptions(options);
-  function login(): LoginOptions {
-    return loginOptions(target, credentials());
-  }
+  const { login, noteError } = createLogin(target, credentials);
   if (target.kind === "cluster") {
     const cluster: Omit<ClusterOptions, "replyMapping" | "redisOptions"> = {
       scripts,
@@ -195,6 +195,7 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
       ...cluster,
       redisOptions: { ...shared, ...login() },
     });
+    client.on("node error", noteError);
     client.on("+node", (node: Redis) => {
       hearLateErrors(node);
       Object.assign(node.options, login());
@@ -227,6 +228,7 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
     sentinelRetryStrategy: retry,
     reconnectOnError: leaveOnce,
   });
+  client.on("error", noteError);
   client.on("close", () => {
     isLeaving = false;
   });
@@ -251,6 +253,26 @@ type LoginOptions = Pick<
   RedisOptions,
   "username" | "password" | "tls" | "enableTLSForSentinelMode" | "sentinelTLS"
 >;
+
+/** Makes the login of each attempt to connect. After WRONGPASS it has the next password. */
+function createLogin(
+  target: RedisTarget,
+  credentials: () => RedisCredentials,
+): { readonly login: () => LoginOptions; readonly noteError: (error: Error) => void } {
+  let [turn, isRefused] = [0, false];
+  return {
+    login() {
+      const current = credentials();
+      const passwords = [current.password, ...(current.otherPasswords ?? [])];
+      turn = (turn + Number(isRefused)) % passwords.length;
+      isRefused = false;
+      return loginOptions(target, { ...current, password: passwords[turn] });
+    },
+    noteError(error) {
+      isRefused ||= error.message.startsWith("WRONGPASS");
+    },
+  };
+}
 
 function loginOptions(
   target: RedisTarget,

@@ -1,0 +1,46 @@
+import { decodeText } from "./text.js";
+
+/** The error of a file that is not the expected PEM. `why` fits after "it" and quotes nothing. */
+export class PemError extends Error {
+  override readonly name = "PemError";
+  readonly why: string;
+
+  constructor(why: string) {
+    super(`Cannot use a PEM file: it ${why}`);
+    this.why = why;
+  }
+}
+
+/**
+ * Returns PEM as OpenSSL reads it, whatever its encoding, line ends and indentation. Throws a
+ * `PemError` if it has no usable block with the label.
+ */
+export function readPem(bytes: Buffer, label: "CERTIFICATE" | "PRIVATE KEY"): string {
+  // Trimming each line also removes the byte-order marks of concatenated files.
+  const lines = decodeText(bytes).split("\n");
+  const pem = lines.map((line) => line.trim()).join("\n");
+  if (!pem.includes(`${label}-----`)) {
+    throw new PemError(
+      isDer(bytes)
+        ? "is binary (DER or PKCS#12), not PEM: convert it with openssl x509, pkey or pkcs12"
+        : `has no ${label} in PEM`,
+    );
+  }
+  if (label === "CERTIFICATE") return pem;
+  if (/BEGIN ENCRYPTED PRIVATE KEY|^Proc-Type: ?4,ENCRYPTED/m.test(pem)) {
+    throw new PemError(
+      "is encrypted with a passphrase: write a decrypted copy with openssl pkey -in FILE -out COPY",
+    );
+  }
+  if (pem.includes("BEGIN OPENSSH PRIVATE KEY")) {
+    throw new PemError("is in OpenSSH format, not PKCS#8: make a key with openssl genpkey");
+  }
+  return pem;
+}
+
+/** DER and PKCS#12 begin with an ASN.1 sequence and, after its length, an integer or a sequence. */
+function isDer(bytes: Buffer): boolean {
+  const [tag, length = 0] = bytes;
+  const inner = bytes[length < 0x80 ? 2 : 2 + length - 0x80];
+  return tag === 0x30 && (inner === 0x02 || inner === 0x30);
+}

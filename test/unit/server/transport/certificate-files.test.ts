@@ -1,0 +1,62 @@
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { readCertificates, readIdentity } from "#server/transport/certificate-files.js";
+import { afterAll, describe, expect, it } from "vitest";
+
+import { TestCa } from "../../../../fixtures/certificates.js";
+
+const ca = new TestCa();
+const { cert, key, certPath } = ca.issue({ names: "DNS:localhost" });
+
+afterAll(() => {
+  ca.remove();
+});
+
+function write(name: string, content: string | Buffer): string {
+  const path = join(ca.folder, name);
+  writeFileSync(path, content);
+  return path;
+}
+
+describe("PEM files", () => {
+  it.each<[string, (pem: string) => string | Buffer]>([
+    ["a byte-order mark and CRLF", (pem) => `\ufeff${pem.replaceAll("\n", "\r\n")}`],
+    ["UTF-16", (pem) => Buffer.from(`\ufeff${pem}`, "utf16le")],
+    ["indentation", (pem) => pem.replaceAll(/^/gm, "  ")],
+  ])("are read with %s", (_, save) => {
+    const paths = [write("cert", save(String(cert))), write("key", save(String(key)))] as const;
+
+    expect(readIdentity(...paths)).toEqual({ cert, key });
+  });
+
+  it("are read if each part of a bundle has a byte-order mark", () => {
+    const bundle = write("bundle", `\ufeff${String(cert)}\ufeff${String(ca.cert)}`);
+
+    expect(readCertificates(bundle)).toEqual(Buffer.concat([cert, ca.cert]));
+  });
+
+  it.each(["pkcs8", "sec1"] as const)("name the passphrase of a key in %s", (type) => {
+    const options = { type, format: "pem", cipher: "aes-128-cbc", passphrase: "hunter2" } as const;
+    const path = write("key", createPrivateKey(key).export(options));
+
+    expect(() => readIdentity(certPath, path)).toThrow(
+      `${path}: it is encrypted with a passphrase`,
+    );
+  });
+
+  it("name DER as the cause", () => {
+    const derKey = write("key", createPrivateKey(key).export({ type: "pkcs8", format: "der" }));
+    const derCert = write("cert", new X509Certificate(cert).raw);
+
+    expect(() => readIdentity(certPath, derKey)).toThrow("it is binary (DER or PKCS#12)");
+    expect(() => readCertificates(derCert)).toThrow("it is binary (DER or PKCS#12)");
+  });
+
+  it("do not show a key that was given in place of its path", () => {
+    expect(() => readIdentity(certPath, key.toString("base64"))).toThrow(
+      /^Cannot use the TLS key file: it cannot be read \(\w+\)$/,
+    );
+  });
+});
