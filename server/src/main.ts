@@ -11,6 +11,7 @@ import {
   type EnvironmentSettings,
   EnvironmentError,
   readEnvironment,
+  readEnvironmentWarnings,
 } from "./configuration/environment/read-environment.js";
 import { ConfigurationFileError } from "./configuration/read-file.js";
 import { PasswordFileError, redisCredentials } from "./configuration/redis-credentials.js";
@@ -38,6 +39,7 @@ async function main(): Promise<void> {
   const config = readOrExit();
   const log = createLog(config.logLevel);
   takeConsole(log);
+  for (const doubt of readEnvironmentWarnings()) log.warn({ doubt }, "a variable is ignored");
   let authority: Authority;
   try {
     authority = await createAuthority({ ...authorityOptions(config, log), log });

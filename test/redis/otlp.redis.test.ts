@@ -143,3 +143,25 @@ describe("an authority with a collector", () => {
     expect(child.stderr).not.toContain("hunter2");
   });
 });
+
+describe("OTEL_ variables in upper case", () => {
+  it("export traces and metrics, and an unknown value is logged", async () => {
+    await using receiver = await startOtlpReceiver("grpc");
+    const { address, child } = await start({
+      ...receiver.env,
+      OTEL_EXPORTER_OTLP_PROTOCOL: "GRPC\r",
+      OTEL_TRACES_EXPORTER: "OTLP",
+      OTEL_METRICS_EXPORTER: "OTLP",
+      OTEL_METRIC_EXPORT_INTERVAL: "200",
+      OTEL_EXPORTER_OTLP_COMPRESSION: "zip",
+    });
+    await using service = createService(address, PATIENT);
+
+    await service.create({ subject: "alice" });
+
+    await eventually(() => receiver.spans().some(({ name }) => name.endsWith("/CreateSession")));
+    await eventually(() => receiver.exports.some((sent) => sent.resourceMetrics !== undefined));
+    expect(child.stderr).toContain("OTEL_EXPORTER_OTLP_COMPRESSION is");
+    await child.kill();
+  });
+});

@@ -38,6 +38,8 @@ export interface OtlpSettings {
     { readonly protocol: keyof typeof EXPORTERS; readonly intervalMs: number } | undefined;
   /** True if OTEL_NODE_RESOURCE_DETECTORS chooses the detectors. */
   readonly hasOwnDetectors: boolean;
+  /** The OTEL_ variables that the SDK would misread as they are written, in the form it reads. */
+  readonly respelled?: Readonly<Record<string, string>>;
 }
 
 /** A running export. */
@@ -68,10 +70,12 @@ omitIpServerName(
 
 /** Starts the SDK, and makes it the provider of the process's tracers. */
 export function startOtlpExport(
-  { hasTraces, metrics, hasOwnDetectors }: OtlpSettings,
+  { hasTraces, metrics, hasOwnDetectors, respelled }: OtlpSettings,
   source: MetricsSource,
   log: Log,
 ): OtlpExport {
+  // eslint-disable-next-line no-restricted-syntax -- the SDK reads these from the environment itself
+  Object.assign(process.env, respelled);
   let warnedAtMs = -Infinity;
   // The error stays out of the log: it may quote an endpoint with its password (S-44).
   function warn(): void {

@@ -1,3 +1,5 @@
+import { existsSync } from "node:fs";
+
 import { z } from "zod";
 
 import { parseDuration } from "../../base/duration.js";
@@ -7,9 +9,11 @@ import { LOG_LEVELS, type LogLevel } from "../../telemetry/logging.js";
 import type { OtlpSettings } from "../../telemetry/otlp-export.js";
 import type { TlsFiles } from "../../transport/certificate-files.js";
 import { lackingProtection } from "../../transport/exposure.js";
+import { cleanValue, parseBoolean, quoteValue } from "../spellings.js";
+import { otelWarnings } from "./otel-variables.js";
 import { readOtlp } from "./read-otlp.js";
 import { isServiceLink } from "./service-links.js";
-import { boundOf, STALENESS_PRESETS, VARIABLES, type VariableName } from "./variables.js";
+import { boundOf, VARIABLES, type VariableName } from "./variables.js";
 
 /*
  * The only reader of the environment. It reads once, at the start. A mistake ends the
@@ -68,15 +72,20 @@ const NAMESPACE = /^[A-Za-z0-9_.-]{1,32}:$/;
 /** `password@` or `user:password@`, but not `user:@`. */
 const PASSWORD_IN_URL = /:\/\/(?!@)[^/]*[^/:]@/;
 
-const flag = z
-  .enum(["0", "1"])
-  .default("0")
-  .transform((text) => text === "1");
+const flag = z.string().transform(parseBoolean).pipe(z.boolean()).default(false);
 const path = z.string().min(1).optional();
+const logLevel = z
+  .string()
+  .toLowerCase()
+  .transform((level) => (level === "warning" ? "warn" : level))
+  .pipe(z.enum(LOG_LEVELS));
 
 const schema = z.strictObject({
   COATCHECK_LISTEN: z.string().default(VARIABLES.COATCHECK_LISTEN.default),
-  COATCHECK_REDIS_URL: z.string().optional(),
+  COATCHECK_REDIS_URL: z
+    .string()
+    .transform((url) => url.replace(/^[a-z+]+:/i, (scheme) => scheme.toLowerCase()))
+    .optional(),
   COATCHECK_NAMESPACE: z.string().regex(NAMESPACE).default(VARIABLES.COATCHECK_NAMESPACE.default),
   COATCHECK_REFLECTION: flag,
   COATCHECK_DANGEROUS_PLAINTEXT: flag,
@@ -85,7 +94,7 @@ const schema = z.strictObject({
   COATCHECK_AUDIT_FILE: path,
   COATCHECK_NO_AUDIT: flag,
   COATCHECK_ARCHIVE_FILE: path,
-  COATCHECK_LOG_LEVEL: z.enum(LOG_LEVELS).default(VARIABLES.COATCHECK_LOG_LEVEL.default),
+  COATCHECK_LOG_LEVEL: logLevel.default(VARIABLES.COATCHECK_LOG_LEVEL.default),
   COATCHECK_MAX_STALENESS: z.string().default(VARIABLES.COATCHECK_MAX_STALENESS.default),
   COATCHECK_TLS_CERT: path,
   COATCHECK_TLS_KEY: path,
@@ -97,11 +106,7 @@ const schema = z.strictObject({
 
 /** Reads the environment. Throws an `EnvironmentError` for the first mistake. */
 export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): EnvironmentSettings {
-  const given = Object.fromEntries(
-    Object.entries(environment).filter(
-      ([name, value]) => OURS.test(name) && !isServiceLink(name, value),
-    ),
-  );
+  const given = readOurs(environment);
   const result = schema.safeParse(given);
   if (!result.success) {
     throw explain(result.error.issues, given);
@@ -139,8 +144,7 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
         ? undefined
         : parseMetricsListen("COATCHECK_METRICS_LISTEN", variables.COATCHECK_METRICS_LISTEN),
     otlp: readOtlp(environment, (name, bound) => {
-      const value = JSON.stringify(environment[name]);
-      throw new EnvironmentError(`Cannot set ${name} to ${value}: it must be ${bound}`);
+      throw refusal(name, environment[name], bound);
     }),
     auditPath: variables.COATCHECK_AUDIT_FILE,
     noAudit: variables.COATCHECK_NO_AUDIT,
@@ -157,6 +161,42 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
   });
 }
 
+/** Returns a sentence for each variable that is ignored rather than refused. */
+export function readEnvironmentWarnings(): readonly string[] {
+  return otelWarnings(process.env);
+}
+
+/** Reads the COATCHECK_ variables without what an env file leaves around names and values. */
+function readOurs(environment: NodeJS.ProcessEnv): Record<string, string> {
+  const given: Record<string, string> = {};
+  for (const [written, value] of Object.entries(environment)) {
+    // The first name of an env file can begin with a byte-order mark.
+    const name = written.trim();
+    const isShadowed = name !== written && name in environment;
+    if (value === undefined || isShadowed || !OURS.test(name) || isServiceLink(name, value))
+      continue;
+    if (value.includes("-----BEGIN")) {
+      throw new EnvironmentError(`Cannot use ${name}: it holds PEM text; give the path of a file`);
+    }
+    given[name] = isPathVariable(name) ? cleanPath(value) : cleanValue(value);
+  }
+  return given;
+}
+
+/** The name of an existing file may really end in a space. */
+function cleanPath(value: string): string {
+  return existsSync(value) ? value : cleanValue(value);
+}
+
+function isPathVariable(name: string): boolean {
+  const fields: Readonly<Record<string, z.ZodType>> = schema.shape;
+  return fields[name] === path;
+}
+
+function refusal(name: string, value = "", bound = boundOf(name)): EnvironmentError {
+  return new EnvironmentError(`Cannot set ${name} to ${quoteValue(value)}: it must be ${bound}`);
+}
+
 /** The operator's own service key, by value or by file: everybody can read arguments. */
 interface ServiceKeySource {
   readonly key: string | undefined;
@@ -168,9 +208,10 @@ interface ServiceKeySource {
 export function readServiceKeySource(
   environment: NodeJS.ProcessEnv = process.env,
 ): ServiceKeySource {
+  const file = environment["COATCHECK_SERVICE_KEY_FILE"];
   return {
     key: environment["COATCHECK_SERVICE_KEY"],
-    path: environment["COATCHECK_SERVICE_KEY_FILE"],
+    path: file === undefined ? undefined : cleanPath(file),
   };
 }
 
@@ -229,20 +270,16 @@ function explain(
     );
   }
   const name = String(issue?.path[0]);
-  return new EnvironmentError(
-    `Cannot set ${name} to ${JSON.stringify(given[name])}: it must be ${boundOf(name)}`,
-  );
+  return refusal(name, given[name]);
 }
 
 function parseListen(name: string, text: string): ListenAddress {
   const [, bracketed, plain, digits] =
-    /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s]+)):(\d{1,5})$/.exec(text) ?? [];
+    /^(?:\[([0-9a-fA-F:.]+)\]|([^:@[\]\s]+)):(\d{1,5})$/.exec(text) ?? [];
   const host = bracketed ?? plain;
   const port = Number(digits);
   if (host === undefined || !(port <= 65_535)) {
-    throw new EnvironmentError(
-      `Cannot set ${name} to ${JSON.stringify(text)}: it must be ${boundOf("COATCHECK_LISTEN")}`,
-    );
+    throw refusal(name, text, boundOf("COATCHECK_LISTEN"));
   }
   return Object.freeze({ host, port });
 }
@@ -261,22 +298,16 @@ function parseRedisUrl(text: string | undefined): string | undefined {
     // The value is left out: it may be a URL with a password and one wrong letter (INC-15).
     throw new EnvironmentError(
       "Cannot use COATCHECK_REDIS_URL: it must begin with redis://, rediss://, " +
-        "redis[s]+sentinel:// or redis[s]+cluster://",
+        "redis[s]+sentinel:// or redis[s]+cluster://, and hold no space (write %20)",
     );
   }
   return text;
 }
 
 function parseStaleness(text: string): number {
-  if (STALENESS_PRESETS.includes(text)) {
-    return parseDuration(text);
-  }
-  const millis = /^\d{1,6}$/.test(text) ? Number(text) : NaN;
+  const millis = /^\d{1,6}$/.test(text) ? Number(text) : parseDuration(text);
   if (!(millis >= MAX_STALENESS_MS.min && millis <= MAX_STALENESS_MS.max)) {
-    throw new EnvironmentError(
-      `Cannot set COATCHECK_MAX_STALENESS to ${JSON.stringify(text)}: it must be ` +
-        boundOf("COATCHECK_MAX_STALENESS"),
-    );
+    throw refusal("COATCHECK_MAX_STALENESS", text);
   }
   return millis;
 }

@@ -1,12 +1,11 @@
 import type { OtlpSettings } from "../../telemetry/otlp-export.js";
+import { normalizeOtelVariables, PROTOCOLS } from "./otel-variables.js";
 
 /*
  * Reads from OpenTelemetry's standard variables whether anything is exported. The standard's
  * default is to send everything to localhost. Here a signal is sent only if a variable names its
  * endpoint or its exporter, so that an authority opens no connection that nobody asked for.
  */
-
-const PROTOCOLS = ["http/protobuf", "http/json", "grpc"] as const;
 
 /** The time between two exports of metrics, in ms. Each asks every partition for its size. */
 const INTERVAL_MS = { default: 60_000, min: 100, max: 86_400_000 };
@@ -19,11 +18,11 @@ type Refuse = (name: string, bound: string) => never;
 
 /** Reads the settings of the export; undefined where nothing is exported. */
 export function readOtlp(environment: NodeJS.ProcessEnv, refuse: Refuse): OtlpSettings | undefined {
+  const variables = normalizeOtelVariables(environment);
   function read(name: string): string | undefined {
-    const value = environment[name]?.trim();
-    return value === "" ? undefined : value;
+    return variables[name];
   }
-  if (read("OTEL_SDK_DISABLED")?.toLowerCase() === "true") return undefined;
+  if (read("OTEL_SDK_DISABLED") === "true") return undefined;
   const hasTraces = exportersOf("TRACES", read).length > 0;
   const hasMetrics = exportersOf("METRICS", read).includes("otlp");
   if (!hasTraces && !hasMetrics) return undefined;
@@ -31,11 +30,14 @@ export function readOtlp(environment: NodeJS.ProcessEnv, refuse: Refuse): OtlpSe
     hasTraces,
     metrics: hasMetrics ? readMetrics(read, refuse) : undefined,
     hasOwnDetectors: read("OTEL_NODE_RESOURCE_DETECTORS") !== undefined,
+    respelled: Object.fromEntries(
+      Object.entries(variables).filter(([name, value]) => value !== environment[name]),
+    ),
   };
 }
 
 function exportersOf(signal: "TRACES" | "METRICS", read: Read): readonly string[] {
-  const named = read(`OTEL_${signal}_EXPORTER`)?.split(/[\s,]+/);
+  const named = read(`OTEL_${signal}_EXPORTER`)?.split(",");
   if (named !== undefined) return named.includes("none") ? [] : named;
   const endpoint =
     read(`OTEL_EXPORTER_OTLP_${signal}_ENDPOINT`) ?? read("OTEL_EXPORTER_OTLP_ENDPOINT");

@@ -14,11 +14,9 @@ export interface VariableDefinition {
 /** The address of an authority whose environment names none. */
 export const DEFAULT_ADDRESS = "127.0.0.1:7443";
 
-/** The values of L that have a name of their own, as durations. */
-export const STALENESS_PRESETS: readonly string[] = ["1s", "3s", "10s"];
 const HOST_AND_PORT = "host:port with a port up to 65535, and brackets around an IPv6 address";
 const PEM = "the path of a file in PEM";
-const FLAG = { default: "0", bound: "0 or 1" } as const;
+const FLAG = { default: "0", bound: "0 or 1, false or true, no or yes, off or on" } as const;
 
 /** Every variable of the authority. Messages, documents and the defaults are made from it. */
 export const VARIABLES = {
@@ -75,8 +73,8 @@ export const VARIABLES = {
   COATCHECK_MAX_STALENESS: {
     default: formatDuration(MAX_STALENESS_MS.default),
     bound:
-      `one of ${STALENESS_PRESETS.join(", ")}, or ${MAX_STALENESS_MS.min} to ` +
-      `${MAX_STALENESS_MS.max} in milliseconds`,
+      `a duration from ${formatDuration(MAX_STALENESS_MS.min)} to ` +
+      `${formatDuration(MAX_STALENESS_MS.max)}; a number without a unit is milliseconds`,
     meaning: "The bound L: how long a cache may go on accepting. Lower costs more Syncs",
   },
   COATCHECK_TLS_CERT: {

@@ -1,5 +1,9 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
 import { readEnvironment } from "#server/configuration/environment/read-environment.js";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
 describe("readEnvironment", () => {
   it("has defaults that are safe on any machine", () => {
@@ -94,15 +98,19 @@ describe("readEnvironment", () => {
   it.each([
     ["1s", 1000],
     ["3s", 3000],
+    ["5s", 5000],
+    ["1.5 S", 1500],
+    ["1m", 60_000],
+    ["750ms", 750],
     ["500", 500],
     ["60000", 60_000],
   ])("takes %s for a staleness bound", (text, expected) => {
     expect(readEnvironment({ COATCHECK_MAX_STALENESS: text }).maxStalenessMs).toBe(expected);
   });
 
-  it.each(["499", "60001", "2s", "0", "-1", "3 s", "1e3", ""])("refuses the bound %j", (text) => {
+  it.each(["499", "60001", "61s", "0", "-1", "3 x", "1e3", ""])("refuses the bound %j", (text) => {
     expect(() => readEnvironment({ COATCHECK_MAX_STALENESS: text })).toThrow(
-      `Cannot set COATCHECK_MAX_STALENESS to ${JSON.stringify(text)}: it must be one of 1s, 3s, 10s, or 500 to 60000`,
+      `Cannot set COATCHECK_MAX_STALENESS to ${JSON.stringify(text)}: it must be a duration from 500ms to 1m`,
     );
   });
 
@@ -203,12 +211,73 @@ describe("readEnvironment", () => {
   });
 
   it.each([
-    ["COATCHECK_REFLECTION", "yes", "0 or 1"],
+    ["COATCHECK_REFLECTION", "maybe", "0 or 1"],
     ["COATCHECK_LOG_LEVEL", "loud", "one of debug, info, warn, error, silent"],
     ["COATCHECK_NAMESPACE", "a{b}:", "1 to 32 of"],
   ])("names variable, value and bound of a bad %s", (name, value, bound) => {
     expect(() => readEnvironment({ [name]: value })).toThrow(
       `Cannot set ${name} to ${JSON.stringify(value)}: it must be ${bound}`,
     );
+  });
+});
+
+describe("variables as people write them", () => {
+  const CLEAN = {
+    COATCHECK_REDIS_URL: "rediss://rt:@127.0.0.1:6379/1",
+    COATCHECK_LISTEN: "127.0.0.1:7000",
+    COATCHECK_NAMESPACE: "Prod:",
+    COATCHECK_REFLECTION: "1",
+    COATCHECK_METRICS_LISTEN: "9464",
+    COATCHECK_LOG_LEVEL: "warn",
+    COATCHECK_MAX_STALENESS: "5s",
+    COATCHECK_AUDIT_FILE: "/missing/audit.jsonl",
+    COATCHECK_REDIS_PASSWORD_FILE: "/missing/password",
+    COATCHECK_CONFIG: "/missing/coatcheck.yaml",
+  };
+
+  it.each<[string, (name: string, value: string) => [string, string]]>([
+    ["a CR", (name, value) => [name, `${value}\r`]],
+    ["spaces", (name, value) => [name, ` ${value} \n`]],
+    ["quotes", (name, value) => [name, `"${value}"\r`]],
+    ["a byte-order mark", (name, value) => [`\ufeff${name}`, value]],
+  ])("mean the same with %s from an env file", (_, write) => {
+    const written = Object.entries(CLEAN).map(([name, value]) => write(name, value));
+
+    expect(readEnvironment(Object.fromEntries(written))).toEqual(readEnvironment(CLEAN));
+  });
+
+  it.each([
+    ...["TRUE", "true", "Yes", "on"].map((text) => [text, true] as const),
+    ...["FALSE", "no", "Off"].map((text) => [text, false] as const),
+  ])("read the flag %s as %s", (text, expected) => {
+    expect(readEnvironment({ COATCHECK_NO_AUDIT: text }).noAudit).toBe(expected);
+  });
+
+  it("ignore the case of a log level and of a URL's scheme, but not of its password", () => {
+    const given = { COATCHECK_LOG_LEVEL: "WARNING", COATCHECK_REDIS_URL: "REDIS://:PW@h" };
+
+    expect(readEnvironment(given)).toMatchObject({ logLevel: "warn", redisUrl: "redis://:PW@h" });
+  });
+
+  it("keep a path whose file really ends in a space", () => {
+    const folder = mkdtempSync(join(tmpdir(), "coatcheck-environment-"));
+    onTestFinished(() => {
+      rmSync(folder, { recursive: true });
+    });
+    const path = join(folder, "audit ");
+    writeFileSync(path, "");
+
+    expect(readEnvironment({ COATCHECK_AUDIT_FILE: path }).auditPath).toBe(path);
+  });
+
+  it.each([
+    ["COATCHECK_LISTEN", "redis://ada:hunter2@host:6379"],
+    ["COATCHECK_METRICS_LISTEN", "hunter2@host:6379"],
+    ["COATCHECK_NAMESPACE", "redis://:hunter2@host"],
+    ["COATCHECK_CONFIG", "-----BEGIN PRIVATE KEY-----\nhunter2"],
+    ["COATCHECK_CONFIG", " \r"],
+  ])("are refused without showing a secret: %s=%j", (name, value) => {
+    expect(() => readEnvironment({ [name]: value })).toThrow(name);
+    expect(() => readEnvironment({ [name]: value })).not.toThrow("hunter2");
   });
 });

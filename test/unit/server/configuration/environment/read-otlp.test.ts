@@ -18,6 +18,13 @@ describe("the export to a collector", () => {
     [{ ...ENDPOINT, OTEL_METRICS_EXPORTER: "none" }, true, false],
     [{ OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: "http://collector" }, false, true],
     [{ OTEL_TRACES_EXPORTER: "console" }, true, false],
+    [{ OTEL_METRICS_EXPORTER: "OTLP" }, false, true],
+    [
+      { OTEL_METRICS_EXPORTER: "Console, Otlp\r", OTEL_EXPORTER_OTLP_PROTOCOL: "GRPC" },
+      false,
+      true,
+    ],
+    [{ ...ENDPOINT, OTEL_TRACES_EXPORTER: "NONE" }, false, true],
   ])("with %j has traces: %s, metrics: %s", (given, hasTraces, hasMetrics) => {
     const { otlp } = readEnvironment(given);
 
