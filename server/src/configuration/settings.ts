@@ -1,6 +1,6 @@
 import { CallerDirectory, type CallerRecord } from "../callers/caller-directory.js";
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
-import { DENIED_NAMES, type DeniedNames, denyNames } from "../session/denied-names.js";
+import { type DeniedNames, denyNames } from "../session/denied-names.js";
 import type { SessionPolicy, TenantRules } from "../session/policy.js";
 import { readKeyring } from "./encryption.js";
 import { type LimitOverrides, type Limits, resolveLimits } from "./limits.js";
@@ -34,7 +34,7 @@ export function limitsOf(settings: Settings, given: LimitOverrides = {}): Limits
 export function defaultSettings(policies: PolicyOverrides): Settings {
   return {
     policies: resolvePolicies(policies),
-    deniedAttributes: denyNames(DENIED_NAMES),
+    deniedAttributes: denyNames(),
     keyring: NO_KEYS,
     tenants: new Map(),
     callers: undefined,

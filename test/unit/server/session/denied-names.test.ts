@@ -1,7 +1,7 @@
-import { DENIED_NAMES, denyNames, findDeniedName } from "#server/session/denied-names.js";
+import { denyNames, findDeniedName } from "#server/session/denied-names.js";
 import { describe, expect, it } from "vitest";
 
-const denied = denyNames(DENIED_NAMES);
+const denied = denyNames();
 
 describe("a denied name", () => {
   it.each([
@@ -16,6 +16,15 @@ describe("a denied name", () => {
     ["payment/CARD-NUMBER", "card number"],
     ["card.number", "card number"],
     ["cvv2", "cvv"],
+    ["userpassword", "password"],
+    ["newPassword", "password"],
+    ["confirm_password", "password"],
+    ["hashed_password", "password"],
+    ["redis_password", "password"],
+    ["has/password", "password"],
+    ["single_use_passcode", "passcode"],
+    ["creditcard_number", "card number"],
+    ["user_ssn", "ssn"],
     ["Card Security Code", "security code"],
   ])("is found as %j", (attribute, name) => {
     expect(findDeniedName(attribute, denied)).toBe(name);
@@ -23,6 +32,19 @@ describe("a denied name", () => {
 
   it.each([
     "password_changed_at",
+    "has_password",
+    "haspassword",
+    "mustChangePassword",
+    "MUST_RESET_PASSWORD",
+    "account/userHasPassword",
+    "is_temporary_password",
+    "force_change_pwd",
+    "logged_in_with_password",
+    "hasSSN",
+    "requires_cvv",
+    "has_private_key",
+    "address_n",
+    "bypass_code",
     "card_number_last4_hint",
     "theme",
     "ui_state/theme",
@@ -33,6 +55,10 @@ describe("a denied name", () => {
     "__proto__",
   ])("is not found in %j", (attribute) => {
     expect(findDeniedName(attribute, denied)).toBeUndefined();
+  });
+
+  it("has no exceptions if the configuration lists it", () => {
+    expect(findDeniedName("has_password", denyNames(["password"]))).toBe("password");
   });
 
   it("may be any", () => {
