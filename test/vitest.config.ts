@@ -18,6 +18,7 @@ const SLOW = [
   ...["redis/cluster", "redis/sentinel", "redis/deposed-primary", "redis/store-state"],
   ...["redis/doctor", "redis/preflight", "redis/import", "redis/operator", "redis/otlp"],
   ...["redis/encryption", "redis/large-index", "redis/leaks", "redis/malformed", "redis/pasted"],
+  "rpc/oversized-configuration",
   ...["rpc/certificates", "rpc/commonjs", "rpc/demo", "rpc/heap", "rpc/main", "rpc/operator"],
   ...["rpc/flood", "rpc/probe", "rpc/production", "rpc/server-name", "web/tabs", "readme"],
 ];

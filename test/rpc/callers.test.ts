@@ -367,7 +367,9 @@ describe("the configuration of a process", () => {
     closing.push(() => child.kill().then(() => undefined));
 
     expect(await child.exited).toMatchObject({ code: 2 });
-    expect(child.stderr).toBe(`Cannot use ${configuration.path}: limit: there is no such key\n`);
+    expect(child.stderr).toBe(
+      `Cannot use ${configuration.path}: limit: there is no such key (line 1)\n`,
+    );
   });
 
   it("is said in one line of the banner: who may call", async () => {

@@ -303,8 +303,8 @@ export function resolveLimits(
   );
 }
 
-/** A limit as the file names it: in snake_case, a duration without its unit. */
-export function fileKeyOf(name: LimitName): string {
+/** A setting as the file names it: in snake_case, a duration without its unit. */
+export function fileKeyOf(name: string): string {
   return name.replace(/Ms$/, "").replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
 

@@ -1,6 +1,8 @@
 import { type FileWatch, stateOf, watchFiles } from "../base/file-watch.js";
 import type { Log } from "../base/log.js";
-import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { UnreadableFileError } from "../base/small-file.js";
+import { readTextFile } from "../base/text.js";
+import { isBlank } from "./parse-yaml.js";
 import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";
 
 /** The file, and the function that makes settings of it. */
@@ -83,7 +85,7 @@ export class LiveFile<Settings> {
       this.#others.clear();
       this.#tried = text;
       // An editor that writes in place begins with this, and it would be the default of everything.
-      if (text.trim() === "") throw new ConfigurationFileError(`Cannot use ${path}: it is empty`);
+      if (isBlank(text)) throw new ConfigurationFileError(`Cannot use ${path}: it is empty`);
       this.#current = this.#build(text, this.#current);
       onChange?.();
       log.info({ path }, "the configuration was reloaded");
@@ -106,7 +108,7 @@ export class LiveFile<Settings> {
 
 function readText(path: string): string {
   try {
-    return readSmallFile(path, FILE_BYTES_MAX).toString("utf8");
+    return readTextFile(path, FILE_BYTES_MAX);
   } catch (error) {
     if (!(error instanceof UnreadableFileError)) throw error;
     throw new ConfigurationFileError(`Cannot use ${path}: it ${error.why}`);

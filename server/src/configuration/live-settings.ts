@@ -3,7 +3,7 @@ import { LiveFile } from "./live-file.js";
 import type { PolicyOverrides } from "./policies.js";
 import { parseConfigurationFile } from "./read-file.js";
 import { buildSettings, defaultSettings, type Settings } from "./settings.js";
-import { warningsOf } from "./warnings.js";
+import { noticesOf, warningsOf } from "./warnings.js";
 
 /** Doubts that the log is told of, of one reading of the file: `config check` says all. */
 const WARNINGS_LOGGED_MAX = 10;
@@ -38,7 +38,7 @@ export function openSettings(source: SettingsSource): LiveSettings {
       build: (text, before) => {
         const file = parseConfigurationFile(text);
         const settings = buildSettings(file, before);
-        logWarnings(warningsOf(file), source);
+        logWarnings([...noticesOf(file), ...warningsOf(file, text)], source);
         return settings;
       },
       log,

@@ -1,7 +1,10 @@
-import { type Document, isScalar, parseDocument, visit } from "yaml";
 import type { z } from "zod";
 
+import { YamlFault } from "./parse-yaml.js";
 import { type ConfigurationFile, fileSchema } from "./schema.js";
+import { quoteValue } from "./spellings.js";
+import { toInput } from "./yaml-input.js";
+import { readYamlTree, SECRET_KEY, type YamlValue } from "./yaml-tree.js";
 
 /** A mistake in the configuration file: key, value and bound, for the person who made it. */
 export class ConfigurationFileError extends Error {
@@ -11,10 +14,10 @@ export class ConfigurationFileError extends Error {
 /** Far more than ten thousand tenants take; a larger file is not a configuration. */
 export const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
-// The hash of a key is no secret, but what stands there by mistake may be the key itself.
-const UNPRINTABLE = /hash|key|secret|password/;
-/** Characters of a wrong value that its error shows. */
-const VALUE_CHARS_MAX = 80;
+/** The unknown keys that one error names. */
+const KEYS_SHOWN_MAX = 5;
+/** A key of any other form is not shown: it may be a line of a secret file, named by mistake. */
+const PRINTABLE_KEY = /^(?:[\p{L}\p{N}_ .:-]{1,32}|[a-z_]{1,64})$/u;
 
 /** Reads the text of a configuration file. Throws a `ConfigurationFileError` for the first mistake. */
 export function parseConfigurationFile(text: string): ConfigurationFile {
@@ -26,72 +29,40 @@ export function parseYaml<File>(text: string, schema: z.ZodType<File>): File {
   if (Buffer.byteLength(text) > FILE_BYTES_MAX) {
     throw new ConfigurationFileError(`it must be at most ${FILE_BYTES_MAX} bytes`);
   }
-  const document: unknown = readYaml(text);
-  const result = schema.safeParse(document);
-  if (!result.success) {
-    throw explain(result.error, document);
-  }
-  return result.data;
-}
-
-function readYaml(text: string): unknown {
-  // The parser would compare every key of a map with every other: hours for 100,000 keys.
-  const document = parseDocument(text, { uniqueKeys: false, prettyErrors: false });
-  const [mistake] = [...document.errors, ...document.warnings];
-  if (mistake !== undefined) {
-    throw new ConfigurationFileError(
-      `line ${lineAt(text, mistake.pos[0])} is not YAML (${mistake.code})`,
-    );
-  }
-  refuseAmbiguousKeys(document, text);
   try {
-    return document.toJS({ maxAliasCount: 100 }) ?? {};
-  } catch {
-    throw new ConfigurationFileError("it must not unfold aliases more than 100 times");
+    const { root, templates } = readYamlTree(text);
+    const result = schema.safeParse(toInput(root, schema, templates));
+    if (result.success) return result.data;
+    throw new ConfigurationFileError(explain(result.error, root, text));
+  } catch (error) {
+    if (!(error instanceof YamlFault)) throw error;
+    throw new ConfigurationFileError(`line ${lineAt(text, error.offset)} ${error.message}`);
   }
-}
-
-/**
- * Of two keys of one name one would win, and nobody can say which was meant. The one
- * that names an object's prototype would be lost without a word.
- */
-function refuseAmbiguousKeys(document: Document, text: string): void {
-  visit(document, {
-    Map: (_, { items }) => {
-      const seen = new Set<unknown>();
-      for (const { key } of items) {
-        const name = isScalar(key) ? String(key.value) : key;
-        if (seen.has(name) || name === "__proto__") {
-          const at = isScalar(key) ? (key.range?.[0] ?? 0) : 0;
-          const what = seen.has(name) ? "repeats a key of its map" : "has __proto__ as a key";
-          throw new ConfigurationFileError(`line ${lineAt(text, at)} ${what}`);
-        }
-        seen.add(name);
-      }
-    },
-  });
 }
 
 function lineAt(text: string, offset: number): number {
   return text.slice(0, offset).split("\n").length;
 }
 
-function explain(error: z.ZodError, document: unknown): ConfigurationFileError {
-  const issue = deepest(error.issues[0]);
-  if (issue === undefined) {
-    return new ConfigurationFileError("it is not a configuration");
-  }
+function explain({ issues }: z.ZodError, root: YamlValue, text: string): string {
+  // A misspelt key also shows as a missing one, but the misspelling is the cause.
+  const issue = deepest(issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0]);
+  if (issue === undefined) return "it is not a configuration";
+  const unknown = issue.code === "unrecognized_keys" ? issue.keys.slice(0, 1) : [];
+  const { offset } = nodesAlong(root, [...issue.path, ...unknown]).at(-1) ?? root;
+  return `${describe(issue, root)} (line ${lineAt(text, offset)})`;
+}
+
+function describe(issue: z.core.$ZodIssue, root: YamlValue): string {
   const path = formatPath(issue.path);
   if (issue.code === "unrecognized_keys") {
-    const keys = issue.keys.map((key) => formatPath([...issue.path, key])).join(", ");
-    return new ConfigurationFileError(`${keys}: there is no such key`);
+    const keys = issue.keys.slice(0, KEYS_SHOWN_MAX).map((key) => formatPath([...issue.path, key]));
+    return `${keys.join(", ")}: there is no such key`;
   }
   if (issue.code === "invalid_key") {
-    const bound = issue.issues[0]?.message ?? "a name";
-    return new ConfigurationFileError(`${path}: the key must be ${bound}`);
+    return `${path}: the key must be ${issue.issues[0]?.message ?? "a name"}`;
   }
-  const value = formatValue(issue, document);
-  return new ConfigurationFileError(`${path}${value}: it must be ${boundOf(issue)}`);
+  return `${path}${formatValue(issue, root)}: it must be ${boundOf(issue)}`;
 }
 
 /** Of a value that fits none of several shapes, the mistake in the shape it came closest to. */
@@ -126,6 +97,7 @@ function boundOf(issue: z.core.$ZodIssue): string {
 }
 
 function kindOf(expected: string): string {
+  if (expected === "record") return "an object";
   return `${/^[aeiou]/.test(expected) ? "an" : "a"} ${expected}`;
 }
 
@@ -135,32 +107,39 @@ function isSized(issue: z.core.$ZodIssueTooSmall | z.core.$ZodIssueTooBig): bool
 
 function formatPath(path: readonly PropertyKey[]): string {
   const text = path
-    .map((key) => (typeof key === "number" ? `[${key}]` : `.${String(key)}`))
+    .map((key) => {
+      if (typeof key === "number") return `[${key}]`;
+      return PRINTABLE_KEY.test(String(key)) ? `.${String(key)}` : ".[redacted]";
+    })
     .join("");
   return text === "" ? "the file" : text.replace(/^\./, "");
 }
 
-/** The value that was refused, shortened; nothing where it may be a secret or is too large. */
-function formatValue(issue: z.core.$ZodIssue, document: unknown): string {
-  if (issue.path.some((key) => UNPRINTABLE.test(String(key)))) {
+/** The value that was refused, shortened; nothing if it may be a secret or is not a scalar. */
+function formatValue(issue: z.core.$ZodIssue, root: YamlValue): string {
+  const params: unknown = issue.code === "custom" ? issue.params : undefined;
+  const node = nodesAlong(root, issue.path)[issue.path.length];
+  const written = node?.kind === "scalar" ? node.value : node;
+  const value = isObject(params) && "value" in params ? params.value : written;
+  if (value === undefined) return " is missing";
+  if (issue.path.some((key) => SECRET_KEY.test(String(key)))) {
     return "";
   }
-  const params: unknown = issue.code === "custom" ? issue.params : undefined;
-  const value = isObject(params) && "value" in params ? params.value : valueAt(document, issue);
-  if (value === undefined) {
-    return " is missing";
-  }
-  const isPlain = value === null || typeof value !== "object";
-  const text = isPlain ? JSON.stringify(value) : "";
-  return text === "" ? "" : ` is ${text.slice(0, VALUE_CHARS_MAX)}`;
+  // A scalar in place of a section, or of the whole file, may be the secret that the section names.
+  if (issue.code === "invalid_type" && issue.expected === "object") return "";
+  if (isObject(value)) return "";
+  return ` is ${typeof value === "string" ? quoteValue(value) : JSON.stringify(value)}`;
 }
 
-function valueAt(document: unknown, { path }: z.core.$ZodIssue): unknown {
-  let value = document;
-  for (const key of path) {
-    value = isObject(value) ? Reflect.get(value, key) : undefined;
-  }
-  return value;
+/** The root and the values that a path leads through, as far as they exist. */
+function nodesAlong(
+  node: YamlValue | undefined,
+  [key, ...rest]: readonly PropertyKey[],
+): readonly YamlValue[] {
+  if (node === undefined) return [];
+  if (key === undefined || node.kind === "scalar") return [node];
+  const next = node.kind === "map" ? node.entries.get(String(key)) : node.items[Number(key)];
+  return [node, ...nodesAlong(next, rest)];
 }
 
 function isObject(value: unknown): value is object {

@@ -1,7 +1,7 @@
 import { z } from "zod";
 
 import { ROLES } from "../callers/caller.js";
-import { DENIED_NAMES, lettersOf } from "../session/denied-names.js";
+import { lettersOf } from "../session/denied-names.js";
 import { SHIPPED_POLICIES } from "../session/shipped-policies.js";
 import { encryptionSchema } from "./encryption.js";
 import { name, tenantId, whole } from "./fields.js";
@@ -93,10 +93,7 @@ export const fileSchema = z
         params: { value: {} },
       })
       .default({}),
-    denied_attributes: z
-      .array(deniedName())
-      .max(DENIED_NAMES_MAX)
-      .default([...DENIED_NAMES]),
+    denied_attributes: z.array(deniedName()).max(DENIED_NAMES_MAX).optional(),
     encryption: encryptionSchema.optional(),
     tenants: z.array(tenantSchema).max(ENTRIES_MAX).default([]),
     /** Absent: there are no callers to tell apart, and only loopback is served. */
@@ -104,27 +101,11 @@ export const fileSchema = z
     limits: limitsSchema.prefault({}),
   })
   .superRefine((file, context) => {
-    refuseRepeats(
-      file.tenants.map(({ id }) => id),
-      ["tenants", "id"],
-      context,
-    );
     const callers = file.callers ?? [];
-    refuseRepeats(
-      callers.map((caller) => caller.name),
-      ["callers", "name"],
-      context,
-    );
-    refuseRepeats(
-      callers.flatMap(({ uris }) => uris),
-      ["callers", "uris"],
-      context,
-    );
-    refuseRepeats(
-      callers.flatMap((caller) => caller.dns_names),
-      ["callers", "dns_names"],
-      context,
-    );
+    refuseRepeats(placed("tenants", file.tenants, "id"), context);
+    for (const key of ["name", "uris", "dns_names"] as const) {
+      refuseRepeats(placed("callers", callers, key), context);
+    }
     refuseSharedKeys(callers, context);
     refuseAnonymous(callers, context);
     refuseUnknownPolicies(file, context);
@@ -152,24 +133,42 @@ function text(pattern: RegExp, bound: string): z.ZodString {
 
 type Context = z.core.$RefinementCtx;
 
+/** A value and its path in the file. */
+interface Placed {
+  readonly value: string;
+  readonly path: (string | number)[];
+}
+
+/** The values of one key in all entries of a section. */
+function placed<Key extends string>(
+  section: string,
+  entries: readonly Readonly<Record<Key, string | readonly string[]>>[],
+  key: Key,
+): readonly Placed[] {
+  return entries.flatMap((entry, index) => {
+    const values: string | readonly string[] = entry[key];
+    return [values].flat().map((value) => ({ value, path: [section, index, key] }));
+  });
+}
+
 /** Refuses a value that is there twice: nobody can say which of the two was meant. */
-function refuseRepeats(values: readonly string[], path: readonly string[], context: Context): void {
+function refuseRepeats(values: readonly Placed[], context: Context): void {
   const seen = new Set<string>();
-  const repeated = values.find((value) => seen.size === seen.add(value).size);
+  const repeated = values.find(({ value }) => seen.size === seen.add(value).size);
   if (repeated !== undefined) {
+    const { path, value } = repeated;
     context.addIssue({
       code: "custom",
-      path: [...path],
-      input: repeated,
+      path,
       message: "named once in the file",
-      params: { value: repeated },
+      params: { value },
     });
   }
 }
 
 function refuseSharedKeys(callers: readonly CallerEntry[], context: Context): void {
-  const hashes = callers.flatMap((caller) => caller.service_key_hashes);
-  refuseRepeats(hashes, ["callers", "service_key_hashes"], context);
+  const hashes = placed("callers", callers, "service_key_hashes");
+  refuseRepeats(hashes, context);
   if (hashes.length > SERVICE_KEYS_MAX) {
     context.addIssue({
       code: "custom",
@@ -224,6 +223,7 @@ function refuseUnknownPolicies(
         message: `one of the policies, ${[...known].join(", ")}`,
         params: { value: unknown },
       });
+      return;
     }
   }
 }

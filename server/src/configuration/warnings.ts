@@ -1,10 +1,51 @@
+import { formatDuration } from "../base/duration.js";
+import type { SessionPolicy } from "../session/policy.js";
+import { fileKeyOf } from "./limits.js";
+import { isBlank } from "./parse-yaml.js";
 import { completePolicy } from "./policies.js";
 import { toPolicyOverride } from "./policy-schema.js";
 import type { ConfigurationFile } from "./schema.js";
 
 /** Returns what is allowed in a configuration file and most likely not meant, a sentence each. */
-export function warningsOf(file: ConfigurationFile): readonly string[] {
+export function warningsOf(file: ConfigurationFile, text: string): readonly string[] {
+  if (isBlank(text)) {
+    return ["the file is empty, so it configures no callers; write {} if that is intended"];
+  }
   return [...unlistedTenants(file), ...forbiddenLogins(file)];
+}
+
+/** Returns what is often intended but easy to overlook. It does not fail `config check --strict`. */
+export function noticesOf(file: ConfigurationFile): readonly string[] {
+  const hasEmptyCallers = "callers" in file && file.callers === undefined;
+  const callers = hasEmptyCallers ? ["callers has no entries, so no caller is authenticated"] : [];
+  return [...callers, ...inheritedSettings(file)];
+}
+
+/** A policy with the name of a shipped one inherits from it, and not from the default policy. */
+function inheritedSettings({ policies }: ConfigurationFile): readonly string[] {
+  return Object.entries(policies).flatMap(([name, entry]) => {
+    const override = toPolicyOverride(entry);
+    const plain = new Map(settingsOf(completePolicy("", override)));
+    const inherited = settingsOf(completePolicy(name, override))
+      .filter(([key, value]) => plain.get(key) !== value)
+      .map((setting) => setting.join(": "));
+    if (inherited.length === 0) return [];
+    return [
+      `policies.${name} inherits ${inherited.join(", ")} from the shipped policy of that name; ` +
+        "set these keys, or rename the policy to inherit the defaults",
+    ];
+  });
+}
+
+/** The settings of a policy, with keys and values as a file writes them. */
+function settingsOf({ binding, ...rest }: SessionPolicy): (readonly [string, string])[] {
+  const bindings = Object.entries(binding).map(
+    ([key, value]) => [`binding.${key}`, value] as const,
+  );
+  return [...Object.entries(rest), ...bindings].map(([key, value]) => [
+    fileKeyOf(key),
+    key.endsWith("Ms") ? formatDuration(Number(value)) : String(value),
+  ]);
 }
 
 /**

@@ -5,7 +5,7 @@ import { LiveFile } from "../../configuration/live-file.js";
 import { ConfigurationFileError, parseConfigurationFile } from "../../configuration/read-file.js";
 import type { ConfigurationFile } from "../../configuration/schema.js";
 import { buildSettings, limitsOf } from "../../configuration/settings.js";
-import { warningsOf } from "../../configuration/warnings.js";
+import { noticesOf, warningsOf } from "../../configuration/warnings.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
 
@@ -19,14 +19,16 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
     .argument("<file>", "the file, as COATCHECK_CONFIG would name it")
     .option("--strict", "a doubt fails too")
     .action((path: string, options: { readonly strict?: boolean }) => {
-      const { policies, tenants, callers = [], ...file } = readOrRefuse(path);
-      const doubts = warningsOf({ policies, tenants, callers, ...file });
+      const { file, text } = readWithText(path);
+      const { policies, tenants, callers = [] } = file;
+      const doubts = warningsOf(file, text);
       printer().one({
         file: path,
         policies: Object.keys(policies).length,
         tenants: tenants.length,
         callers: callers.length,
         doubts,
+        notices: noticesOf(file),
       });
       if (doubts.length > 0 && options.strict === true) {
         throw new CommandError(EXIT.failed, `Doubtful: ${path}`);
@@ -36,10 +38,19 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
 
 /** Reads a configuration file as an authority does, or ends the command with what is wrong. */
 export function readOrRefuse(path: string): ConfigurationFile {
-  function build(text: string): ConfigurationFile {
+  return readWithText(path).file;
+}
+
+interface ReadFile {
+  readonly file: ConfigurationFile;
+  readonly text: string;
+}
+
+function readWithText(path: string): ReadFile {
+  function build(text: string): ReadFile {
     const file = parseConfigurationFile(text);
     limitsOf(buildSettings(file, undefined));
-    return file;
+    return { file, text };
   }
   try {
     return new LiveFile({ path, build, log: silentLog }).current;

@@ -222,6 +222,16 @@ describe("config check", () => {
     expect(JSON.parse(stdout)).toMatchObject({ doubts: [] });
   });
 
+  it.each(["", " \n", "# callers: []\n"])("fails the empty file %j if strict", async (text) => {
+    expect(await check(text)).toBe(0);
+    expect(await check(text, "--strict")).toBe(1);
+  });
+
+  it("reports what a policy inherits from a shipped one, and passes even if strict", async () => {
+    expect(await check("policies: { banking: {} }", "--strict")).toBe(0);
+    expect(JSON.parse(stdout)).toMatchObject({ notices: [expect.stringContaining("min_aal: 2")] });
+  });
+
   it("says so where there is no such file", async () => {
     expect(await runOperator(["config", "check", join(folder, "missing.yaml")])).toBe(1);
     expect(stderr).toContain("missing.yaml: it ");

@@ -165,6 +165,28 @@ describe("LiveFile", () => {
     expect(open).toThrow(`Cannot use ${path}: ${why}`);
   });
 
+  it("stays as it was if only comments are left in the file", () => {
+    const file = written();
+    writeFileSync(path, "\ufeff# The tenants\n---\n  # tenants: []\n");
+
+    file.reload();
+
+    expect(file.current).toBe("first");
+    expect(lines).toEqual([expect.stringContaining("it is empty")]);
+  });
+
+  it.each(["utf8", "utf16le"] as const)("reads %s with a byte-order mark and CRLF", (encoding) => {
+    writeFileSync(path, "\ufefftenants:\r\n  - id: zürich\r\n", encoding);
+
+    expect(open().current).toBe("zürich");
+  });
+
+  it("refuses Latin-1 in a value by its line, and ignores it in a comment", () => {
+    writeFileSync(path, "# für\ndenied_attributes:\n  - contraseña\n", "latin1");
+
+    expect(open).toThrow("line 3 has bytes that are not UTF-8");
+  });
+
   it("misses no change between the first reading and the first look", () => {
     const file = written();
     writeFileSync(path, NEXT);

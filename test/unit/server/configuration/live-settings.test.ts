@@ -32,7 +32,43 @@ function open(tenants: readonly string[], listed: readonly string[]): void {
   openSettings({ path, policies: {}, log });
 }
 
+function doubtsOf(text: string): unknown[] {
+  const path = join(folder, "coatcheck.yaml");
+  writeFileSync(path, text);
+  openSettings({ path, policies: {}, log });
+  return warnings.map((warning) => (warning as { doubt: string }).doubt);
+}
+
 describe("the settings of a file", () => {
+  it.each([
+    ["", "the file is empty"],
+    ["# callers:\n \n", "the file is empty"],
+    ["callers:\n  # - name: edge\n", "callers has no entries"],
+    [
+      "policies: { remember-me: { retention: 1h } }",
+      "policies.remember-me inherits idle_timeout: 0s, absolute_timeout: 30d from",
+    ],
+    [
+      "policies: { anonymous: { idle_timeout: 1h } }",
+      "inherits absolute_timeout: 4h, login_policy: default from",
+    ],
+    [
+      "policies: { banking: { binding: { device_id: off } } }",
+      "inherits idle_timeout: 15m, min_aal: 2, max_auth_age: 5m, binding.ip_address: enforce, " +
+        "binding.ip_prefix_v4: 24, binding.ip_prefix_v6: 64 from",
+    ],
+  ])("are taken with a warning from %j", (text, doubt) => {
+    expect(doubtsOf(text)).toEqual([expect.stringContaining(doubt)]);
+  });
+
+  it.each([
+    "{}",
+    "policies: { web: {}, own: {} }",
+    "policies: { remember-me: { idle_timeout: 1h, absolute_timeout: 7d } }",
+  ])("are taken without a warning from %j", (text) => {
+    expect(doubtsOf(text)).toEqual([]);
+  });
+
   it("are taken with a warning where a caller's tenant is one that no tenant is called", () => {
     open(["acme", "globx"], ["acme", "globex"]);
 

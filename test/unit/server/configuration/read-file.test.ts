@@ -145,7 +145,7 @@ describe("a configuration file", () => {
     ],
     ["policies: { web: { min_aal: 4 } }", "it must be a whole number from 0 to 3"],
     ["denied_attributes: [a, 1]", 'denied_attributes[0] is "a": it must be 1 to 64 characters'],
-    ["tenants: [{ id: acme }, { id: acme }]", 'tenants.id is "acme": it must be named once'],
+    ["tenants: [{ id: acme }, { id: acme }]", 'tenants[1].id is "acme": it must be named once'],
     ["tenants: [{ policies: [default] }]", "tenants[0].id is missing: it must be 1 to 128 bytes"],
     ["callers: []", "callers: it must be at least 1 of them"],
     [
@@ -171,11 +171,10 @@ describe("a configuration file", () => {
     ["policies: {}\npolicies: {}", "line 2 repeats a key of its map"],
     ["policies: { 1: {}, '1': {} }", "line 1 repeats a key of its map"],
     ["policies:\n  __proto__: { idle_timeout: 1m }", "line 2 has __proto__ as a key"],
-    ["a: &a {}\npolicies: { web: { <<: *a } }", "there is no such key"],
     ["policies: {}\n---\npolicies: {}", "line 2 is not YAML (MULTIPLE_DOCS)"],
     ["policies: !!js/function x", "line 1 is not YAML (TAG_RESOLVE_FAILED)"],
     ["policies: {}\u0000", "line 1 is not YAML"],
-    [`a: ${"[".repeat(10_000)}`, "line 1 is not YAML (RESOURCE_EXHAUSTION)"],
+    [`a: ${"[".repeat(10_000)}`, "line 1 is nested beyond the limit of 32 levels"],
     ['tenants: [{ id: "a\\ud800" }]', "it must be 1 to 128 bytes of UTF-8"],
     ['tenants: [{ id: "a\\ufffd" }]', "it must be 1 to 128 bytes of UTF-8"],
     ['tenants: [{ id: "" }]', "it must be 1 to 128 bytes of UTF-8"],
@@ -194,12 +193,12 @@ describe("a configuration file", () => {
 
     const dns = "dns_names: [a.example]";
     expect(refusal(pair(entry("a", dns), entry("a", "dns_names: [b.example]")))).toContain(
-      'callers.name is "a": it must be named once in the file',
+      'callers[1].name is "a": it must be named once in the file',
     );
-    expect(refusal(pair(entry("a", dns), entry("b", dns)))).toContain("callers.dns_names");
+    expect(refusal(pair(entry("a", dns), entry("b", dns)))).toContain("callers[1].dns_names");
     const key = `service_key_hashes: ["${HASH}"]`;
     const shared = refusal(pair(entry("a", key), entry("b", key)));
-    expect(shared).toContain("callers.service_key_hashes: it must be named once");
+    expect(shared).toContain("callers[1].service_key_hashes: it must be named once");
     expect(shared).not.toContain("aaaa");
   });
 

@@ -1,0 +1,147 @@
+import { type Alias, isAlias, isMap, isScalar, isSeq, type ParsedNode, type Scalar } from "yaml";
+
+import { parseDocumentRoot, YamlFault } from "./parse-yaml.js";
+
+/** A value of a YAML document, with its aliases and merge keys resolved. */
+export type YamlValue = {
+  /** Its position in the text. For a value of a map, that of its key. */
+  readonly offset: number;
+  /** The number of values that it stands for once every alias is expanded. */
+  readonly size: number;
+} & (
+  | {
+      readonly kind: "scalar";
+      /** As YAML resolves it: 7 for `007`. */
+      readonly value: unknown;
+      /** As it is written, without quotes: "007". */
+      readonly text: string;
+    }
+  | { readonly kind: "list"; readonly items: readonly YamlValue[] }
+  | {
+      readonly kind: "map";
+      readonly entries: ReadonlyMap<string, YamlValue>;
+    }
+);
+
+/** A document. */
+interface YamlTree {
+  readonly root: YamlValue;
+  /** The top-level keys that may exist only to hold anchors: `x-…`, or the target of an alias. */
+  readonly templates: ReadonlySet<string>;
+}
+
+/** A key whose value may be a secret by mistake, such as a key in place of its hash or its path. */
+export const SECRET_KEY = /hash|key|secret|password/;
+
+/** The values of a document once every alias is expanded. */
+const VALUES_MAX = 500_000;
+/** A long scalar counts as one more value for each so many characters. */
+const CHARS_PER_VALUE = 64;
+
+/** Reads a document. Throws a `YamlFault`. */
+export function readYamlTree(text: string): YamlTree {
+  const node = parseDocumentRoot(text);
+  const resolver = new Resolver();
+  const root = resolver.read(node, false);
+  const templates = (isMap(node) ? node.items : []).flatMap(({ key, value }) => {
+    const isTemplate = isScalar(key) && (key.source.startsWith("x-") || resolver.isAliased(value));
+    return isTemplate ? [key.source] : [];
+  });
+  return { root, templates: new Set(templates) };
+}
+
+/** Resolves aliases in linear time. The library takes quadratic time and names no line. */
+class Resolver {
+  readonly #anchors = new Map<string, { readonly node: ParsedNode; readonly value: YamlValue }>();
+  readonly #aliased = new Set<ParsedNode | null>();
+  #values = 0;
+
+  isAliased(node: ParsedNode | null): boolean {
+    return this.#aliased.has(node);
+  }
+
+  read(node: ParsedNode | null, isSecret: boolean): YamlValue {
+    if (node === null) return { kind: "scalar", value: null, text: "", offset: 0, size: 0 };
+    if (isAlias(node)) return this.#follow(node, isSecret);
+    const value = this.#build(node, isSecret);
+    if (node.anchor !== undefined) this.#anchors.set(node.anchor, { node, value });
+    return value;
+  }
+
+  #follow({ source, range: [offset] }: Alias.Parsed, isSecret: boolean): YamlValue {
+    const anchor = this.#anchors.get(source);
+    if (anchor === undefined) {
+      const name = isSecret || !/^[\w.-]{1,32}$/.test(source) ? "" : ` (*${source})`;
+      const advice = "check its spelling, or put a value that begins with * in quotes";
+      throw new YamlFault(offset, `has an alias${name} without an anchor before it: ${advice}`);
+    }
+    this.#aliased.add(anchor.node);
+    this.#count(anchor.value.size, offset);
+    return anchor.value;
+  }
+
+  #build(node: Exclude<ParsedNode, Alias.Parsed>, isSecret: boolean): YamlValue {
+    const [offset] = node.range;
+    const before = this.#values;
+    if (isScalar(node)) {
+      const size = 1 + Math.floor(node.source.length / CHARS_PER_VALUE);
+      this.#count(size, offset);
+      return { kind: "scalar", value: node.value, text: node.source, offset, size };
+    }
+    if (node.tag !== undefined && !/:(?:map|seq)$/.test(node.tag)) {
+      throw new YamlFault(offset, "has a tag that no setting uses");
+    }
+    this.#count(1, offset);
+    if (isSeq(node)) {
+      const items = node.items.map((item) => this.read(item, isSecret));
+      return { kind: "list", items, offset, size: this.#values - before };
+    }
+    const own = new Map<string, YamlValue>();
+    let merged: YamlValue | undefined;
+    for (const { key, value } of node.items) {
+      const name = this.#nameOf(key, own);
+      const read = this.read(value, isSecret || SECRET_KEY.test(name));
+      own.set(name, { ...read, offset: key.range[0] });
+      if (isMergeKey(key)) merged = own.get(name);
+    }
+    const entries = merged === undefined ? own : merge(own, merged);
+    return { kind: "map", entries, offset, size: this.#values - before };
+  }
+
+  /** Of two keys with one name, one would silently win. `__proto__` would silently be lost. */
+  #nameOf(key: ParsedNode, seen: ReadonlyMap<string, unknown>): string {
+    const [offset] = key.range;
+    const name = this.read(key, false);
+    if (name.kind !== "scalar") {
+      throw new YamlFault(offset, "has a list or a map as a key: is a {{ template }} unfilled?");
+    }
+    if (seen.has(name.text)) throw new YamlFault(offset, "repeats a key of its map");
+    if (name.text === "__proto__") throw new YamlFault(offset, "has __proto__ as a key");
+    return name.text;
+  }
+
+  #count(values: number, offset: number): void {
+    this.#values += values;
+    if (this.#values > VALUES_MAX) {
+      const message = `is beyond the limit of ${VALUES_MAX} values, with aliases expanded`;
+      throw new YamlFault(offset, message);
+    }
+  }
+}
+
+function isMergeKey(key: ParsedNode): key is Scalar.Parsed {
+  return isScalar(key) && key.type === "PLAIN" && key.source === "<<";
+}
+
+/** Applies `<<`: the map's own keys win, then those of the earlier source. */
+function merge(own: Map<string, YamlValue>, merged: YamlValue): ReadonlyMap<string, YamlValue> {
+  own.delete("<<");
+  for (const source of merged.kind === "list" ? merged.items : [merged]) {
+    if (source.kind === "scalar" && source.value === null) continue;
+    if (source.kind !== "map") {
+      throw new YamlFault(merged.offset, "must merge a map or a list of maps, as in <<: *base");
+    }
+    for (const [name, value] of source.entries) if (!own.has(name)) own.set(name, value);
+  }
+  return own;
+}
