@@ -76,7 +76,7 @@ const FORBIDDEN_PACKAGES = {
     [CLIENT, "The server never imports the client; only its probe and the edge do"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
   ],
-  "server/src/cli/import/foreign-redis.ts": [
+  "server/src/cli/import/{foreign-redis,record-reader}.ts": [
     [CLIENT, "The server never imports the client"],
     [TIMERS, "Take a Clock"],
   ],

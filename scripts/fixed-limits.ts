@@ -24,6 +24,9 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   ],
   "rpc/rules/termination-rules.ts": [["Sessions in `BatchRevokeSessions`", 256]],
   "rpc/rules/migration-rules.ts": [["Sessions in `ImportSessions`", 64]],
+  "cli/import/record-reader.ts": [["Source record of `coatcheck import`", 4_194_304, "bytes"]],
+  "cli/import/unreadable.ts": [["Nesting of a source value of `coatcheck import`", 256]],
+  "cli/import/java-stream.ts": [["Java values in a source field of `coatcheck import`", 1_000_000]],
   "rpc/rules/refusal-rules.ts": [
     ["Sessions in `ReportRefusals`", 64],
     ["Refusals reported for one session", 1_000_000],

@@ -1,13 +1,16 @@
 import { randomUUID } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 
-import { ForeignRedis } from "#server/cli/import/foreign-redis.js";
+import { type ForeignPage, ForeignRedis } from "#server/cli/import/foreign-redis.js";
 import { parseRedisUrl } from "#server/store/redis/link/connection.js";
 import { RotationTrigger } from "@coatcheck/proto";
 import { Cluster } from "ioredis";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { type ImportWorld, killAndResume, startImportWorld } from "../../fixtures/killed-import.js";
 import { exchange, importOne } from "../../fixtures/migration.js";
+import { SPRING_RECORDS } from "../spring/records.js";
 import { startRedisCluster } from "../support/redis-cluster.js";
 import { dump } from "../support/redis-dump.js";
 
@@ -23,7 +26,201 @@ async function run(world: ImportWorld, ...args: string[]) {
   return { code, report: JSON.parse(child.stdout) as unknown, output: child.stdout + child.stderr };
 }
 
+/** Makes a Redis user who has only these commands, and returns the arguments that log in as it. */
+async function restrictTo(world: ImportWorld, commands: string): Promise<string[]> {
+  const rules = commands.split(" ").map((command) => `+${command}`);
+  await world.own.acl("SETUSER", "reader", "on", ">secret", "~*", ...rules);
+  const file = join(world.folder, "password");
+  writeFileSync(file, "secret\n");
+  return ["--from", world.from.replace("//", "//reader:@"), "--from-password-file", file];
+}
+
+async function seed(world: ImportWorld, count: number, fields: object = {}): Promise<void> {
+  const seeding = world.old.pipeline();
+  for (let user = 0; user < count; user += 1) {
+    seeding.hset(`session:${randomUUID()}`, { user_id: user, ...fields });
+  }
+  await seeding.exec();
+}
+
+async function readAll(url: string): Promise<ForeignPage[]> {
+  const source = new ForeignRedis(parseRedisUrl(url), () => ({}));
+  onTestFinished(() => {
+    source.close();
+  });
+  await source.open();
+  const pages: ForeignPage[] = [];
+  for await (const page of source.walk({ prefix: "session:", type: "hash" }, {})) pages.push(page);
+  return pages;
+}
+
+const LEAST_COMMANDS = "scan get hgetall pttl dbsize info";
+const MEGABYTE = 1_048_576;
+
+describe("coatcheck import of large values", () => {
+  const huge = `{"user_id":1,"cart":[${"{},".repeat(10 * MEGABYTE)}{}]}`;
+  const tooLarge = expect.stringMatching(/^2: the value has more than 4194304 bytes/) as string;
+
+  it.each([
+    ["json", "@read info"],
+    ["hash", LEAST_COMMANDS],
+  ])("reports and skips them in %s, as a user with %s", async (format, commands) => {
+    const world = await start();
+    const login = await restrictTo(world, `${commands} select`);
+    for (const cart of [huge, "x".repeat(4 * MEGABYTE), "x".repeat(3 * MEGABYTE), "", ""]) {
+      const key = `session:${randomUUID()}`;
+      if (format === "hash") await world.old.hset(key, { user_id: 1, cart });
+      else await world.old.set(key, cart === huge ? huge : JSON.stringify({ user_id: 1, cart }));
+    }
+    await world.old.rpush("session:of-another-type", "x".repeat(9 * MEGABYTE));
+
+    const { code, report } = await run(world, "--format", format, ...login);
+
+    expect({ code, report }).toMatchObject({
+      code: 1,
+      report: { found: 5, imported: 3, refusals: [tooLarge] },
+    });
+  });
+
+  it("does not fetch a value that Redis reports as too large", async () => {
+    const world = await start();
+    await seed(world, 2, { cart: "x".repeat(9 * MEGABYTE) });
+
+    const pages = await readAll(world.from);
+
+    expect(pages.flatMap(({ refusals = [] }) => refusals)).toHaveLength(2);
+    expect(await world.own.info("commandstats")).not.toContain("hgetall");
+  });
+
+  it("drops its connection at each long reply if it may not ask for sizes", async () => {
+    const world = await start();
+    await seed(world, 2, { cart: "x".repeat(9 * MEGABYTE) });
+    await restrictTo(world, `${LEAST_COMMANDS} select`);
+    await world.own.config("RESETSTAT");
+
+    const pages = await readAll(world.from.replace("//", "//reader:secret@"));
+
+    expect(pages.flatMap(({ refusals = [] }) => refusals)).toHaveLength(2);
+    // One connection scans, and one reads each value.
+    expect(await world.own.info("commandstats")).toContain("cmdstat_select:calls=3,");
+  });
+
+  it("holds only a few of the values of one SCAN step at a time", async () => {
+    const world = await start();
+    await seed(world, 24, { cart: "x".repeat(MEGABYTE) });
+
+    const sizes = (await readAll(world.from)).map(({ records }) => records.length);
+
+    expect(sizes.reduce((sum, size) => sum + size)).toBe(24);
+    expect(Math.max(...sizes)).toBeLessThan(8);
+  });
+});
+
+describe("coatcheck import, before it changes anything", () => {
+  it("refuses a mistyped marker, a checkpoint it cannot write and a denied SELECT", async () => {
+    const world = await start();
+    await seed(world, 3);
+    await seed(world, 1, { moved: "true" });
+    await world.own.hset(`session:${randomUUID()}`, { user_id: "of database 0" });
+    const attempts: [string[], number, string][] = [
+      [["--unless", "mvoed"], 2, "No session has the path mvoed"],
+      [["--checkpoint", join(world.folder, "none", "file")], 2, "Cannot write"],
+      [await restrictTo(world, LEAST_COMMANDS), 3, "that the user has +select"],
+    ];
+
+    const created = vi.fn(() => Promise.resolve());
+    world.afterCreate = created;
+
+    for (const [args, code, message] of attempts) {
+      const child = world.start("acme", "--format", "hash", ...args);
+
+      expect(await child.exited).toMatchObject({ code });
+      expect(child.stderr).toContain(message);
+      expect(created).not.toHaveBeenCalled();
+    }
+  });
+});
+
+describe("coatcheck import, interrupted", () => {
+  it("reports exactly what it imported before a signal, and resumes", async () => {
+    const world = await start();
+    await seed(world, 300);
+    const checkpoint = join(world.folder, "checkpoint.json");
+    const child = world.start("acme", "--format", "hash", "--checkpoint", checkpoint);
+    let created = 0;
+    world.afterCreate = async () => {
+      if ((created += 1) === 1) process.kill(child.pid, "SIGTERM");
+      await Promise.resolve();
+    };
+
+    expect(await child.exited).toMatchObject({ code: 1 });
+    expect(JSON.parse(child.stdout)).toMatchObject({ imported: created, incomplete: true });
+    expect(child.stderr).toContain("Interrupted");
+    // As an editor on Windows would save it.
+    writeFileSync(checkpoint, `\ufeff${readFileSync(checkpoint, "utf8")}\r\n`);
+    expect(await run(world, "--checkpoint", checkpoint)).toMatchObject({
+      code: 0,
+      report: { found: 300 },
+    });
+    expect(created).toBe(300);
+  });
+
+  it("reports what it imported before it lost the source", async () => {
+    const world = await start();
+    await seed(world, 300);
+    const login = await restrictTo(world, "@read info select");
+    let created = 0;
+    world.afterCreate = async () => {
+      // This also closes the user's connections.
+      if ((created += 1) === 1) await world.own.acl("DELUSER", "reader");
+    };
+
+    const { code, report } = await run(world, ...login);
+
+    expect({ code, report }).toMatchObject({
+      code: 3,
+      report: { imported: created, incomplete: true },
+    });
+  });
+});
+
 describe("coatcheck import", () => {
+  it("gives the cookies of a Spring service the logins that the service gave them", async () => {
+    const world = await start();
+    const scenarios = /^(?:form login|oidc|oauth-login|switch user|expireNow|anonymous|logout)$/;
+    const records = SPRING_RECORDS.filter(
+      ({ scenario, setup }) => scenarios.test(scenario) && setup === "json indexed",
+    ).map((record) => ({ ...record, foreignId: randomUUID() }));
+    for (const { foreignId, value } of records) {
+      const key = `spring:session:sessions:${foreignId}`;
+      await world.old.hset(key, { ...value, lastAccessedTime: Date.now() });
+    }
+
+    expect(await run(world, "--format", "spring")).toMatchObject({
+      code: 0,
+      report: { imported: 4, expired: 2, anonymous: 1 },
+    });
+    for (const { foreignId, subject, actor } of records.filter((each) => each.subject !== "")) {
+      const { token } = await exchange(world.api, { tenantId: "acme", foreignId });
+      expect((await world.api.validate(token)).session).toMatchObject({ subject, actor });
+    }
+  });
+
+  it("reports dates without a zone, an unused marker and a key that is not UTF-8", async () => {
+    const world = await start();
+    await seed(world, 1, { end: "2099-01-31 12:00" });
+    await world.old.hset(Buffer.from(`session:${randomUUID()}\xff`, "latin1"), { user_id: 1 });
+
+    const { report } = await run(world, "--map", "not_after=end", "--unless", "moved");
+
+    expect(report).toMatchObject({
+      imported: 1,
+      dates_without_zone: ["end"],
+      paths_in_no_session: ["moved"],
+      refusals: ["1: the key is not valid UTF-8"],
+    });
+  });
+
   it("killed in the middle and resumed, brings each session once", async () => {
     const { atKill, records, report } = await killAndResume(await start(), 600);
 

@@ -1,7 +1,11 @@
 import { hash } from "node:crypto";
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 
 import { z } from "zod";
+
+import { readTextFile } from "../../base/text.js";
+
+const FILE_BYTES_MAX = 1_048_576;
 
 const COUNTS = z.record(z.string(), z.number());
 const PROGRESS = z.object({
@@ -12,6 +16,8 @@ const PROGRESS = z.object({
   shortened: z.number(),
   /** The names of the attributes that some session had. */
   attributes: z.array(z.string()),
+  /** The paths at which some session had a date without a time zone. */
+  zoneless: z.array(z.string()).default([]),
 });
 
 /** The place of an import: the keys that it looked at, its sessions by outcome, the refused by reason. */
@@ -41,7 +47,7 @@ export class Checkpoint {
     if (!existsSync(this.#path)) return undefined;
     try {
       const file = z.object({ job: z.literal(this.#job), progress: PROGRESS });
-      return file.parse(JSON.parse(readFileSync(this.#path, "utf8"))).progress;
+      return file.parse(JSON.parse(readTextFile(this.#path, FILE_BYTES_MAX))).progress;
     } catch {
       throw new CheckpointError(
         `Cannot go on from ${this.#path}: it is no checkpoint of this command line`,

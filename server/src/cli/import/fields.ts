@@ -1,9 +1,9 @@
 import { isUtf8 } from "node:buffer";
 
 import { InstantError, parseInstant, type ParsedInstant } from "../../base/instant.js";
-import type { ForeignRecord } from "./foreign-redis.js";
 import { JAVA_MAGIC, JavaObject, parseJava } from "./java-stream.js";
 import { parseJson } from "./json-value.js";
+import type { ForeignRecord } from "./record-reader.js";
 import { DecodeError, UnreadableError } from "./unreadable.js";
 
 const JAVA_BOXES = /^java\.lang\.(?:Long|Integer|Short|Boolean|Double)$/;
@@ -119,6 +119,28 @@ export class Fields {
     throw new UnreadableError(`${path} is before 1970`);
   }
 
+  /** Yields the names of all fields at any depth. A value that cannot be decoded has none. */
+  *names(): Generator<string> {
+    yield* this.hashFields;
+    const pending = new Set<unknown>();
+    const encoded = Buffer.isBuffer(this.#record) ? [this.#record] : Object.values(this.#record);
+    for (const bytes of encoded.filter((each) => isJava(each) || each.includes("{"))) {
+      try {
+        pending.add(this.#decode(bytes, ""));
+      } catch (error) {
+        if (!(error instanceof UnreadableError)) throw error;
+      }
+    }
+    // A set also visits the values that are added meanwhile, and each only once.
+    for (const value of pending) {
+      if (typeof value !== "object" || value === null) continue;
+      for (const name of value instanceof JavaObject ? value.fields.keys() : Object.keys(value)) {
+        yield name;
+        pending.add(member(value, name));
+      }
+    }
+  }
+
   #decode(bytes: Buffer, name: string): unknown {
     if (!this.#decoded.has(bytes)) this.#decoded.set(bytes, decode(bytes, name));
     return this.#decoded.get(bytes);
@@ -148,10 +170,13 @@ function textOf(bytes: Buffer): string {
   return isUtf8(bytes) ? bytes.toString() : bytes.toString().replaceAll("\ufffd", INVALID_BYTES);
 }
 
+function isJava(bytes: Buffer): boolean {
+  return bytes.subarray(0, JAVA_MAGIC.length).equals(JAVA_MAGIC);
+}
+
 function decode(bytes: Buffer, name: string): unknown {
   try {
-    const isJava = bytes.subarray(0, JAVA_MAGIC.length).equals(JAVA_MAGIC);
-    return isJava ? parseJava(bytes) : parseJson(textOf(bytes));
+    return isJava(bytes) ? parseJava(bytes) : parseJson(textOf(bytes));
   } catch (error) {
     const why =
       error instanceof DecodeError ? error.message : "is neither JSON nor a serialized Java object";

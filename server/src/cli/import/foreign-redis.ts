@@ -2,29 +2,15 @@ import { once } from "node:events";
 
 import type { Redis } from "ioredis";
 
-import { systemClock } from "../../base/clock.js";
 import {
   CONNECT_TIMEOUT_MS,
   createPlainClient,
   type RedisCredentials,
   type RedisTarget,
 } from "../../store/redis/link/connection.js";
+import { DatabaseError } from "../../store/redis/link/database.js";
 import { primariesOf, type ScriptClient } from "../../store/redis/link/scripts.js";
-
-/** The keys that are sessions. */
-export interface ForeignKeys {
-  readonly prefix: string;
-  readonly type: "string" | "hash";
-}
-
-/** A session as another store keeps it. */
-export interface ForeignRecord {
-  /** The key without its prefix: a secret. */
-  readonly id: string;
-  readonly value: Buffer | Readonly<Record<string, Buffer>>;
-  /** The end of the key's TTL by this machine's clock, never too late. Undefined: it has none. */
-  readonly expiresAtMs: number | undefined;
-}
+import { type ForeignKeys, type ReadRecords, RecordReader } from "./record-reader.js";
 
 /**
  * The place of a walk: a cursor for each node that it has begun, "0" where it is done. A node is
@@ -33,11 +19,11 @@ export interface ForeignRecord {
 type Cursors = Readonly<Record<string, string>>;
 
 /** A step of a walk. */
-export interface ForeignPage {
-  readonly records: readonly ForeignRecord[];
+export interface ForeignPage extends ReadRecords {
   /** The keys that it looked at, sessions or not. */
   readonly keys: number;
-  readonly cursors: Cursors;
+  /** Where to resume after this page. Undefined if more records of the same SCAN step follow. */
+  readonly cursors: Cursors | undefined;
 }
 
 /** A failure of the other Redis. It has the first word of the driver's error, which may name a key. */
@@ -47,7 +33,11 @@ export class ForeignRedisError extends Error {
   constructor(error: unknown) {
     const message = error instanceof Error ? error.message : "";
     const word = /^(?:connect |getaddrinfo )?([A-Z_]{3,20})\b/.exec(message)?.[1];
-    super(`Cannot read the Redis to import from: ${word ?? "no connection, or no answer"}`);
+    const hint =
+      error instanceof DatabaseError
+        ? ": cannot select the database in --from; check its number, and that the user has +select"
+        : "";
+    super(`Cannot read the Redis to import from: ${word ?? "no connection, or no answer"}${hint}`);
   }
 }
 
@@ -94,14 +84,7 @@ export class ForeignRedis {
     let cursors = from;
     try {
       for (const node of primariesOf(this.#client)) {
-        // Asked at each step: the driver may have connected to another one meanwhile.
-        for (let run = await runOf(node); cursors[run] !== "0"; run = await runOf(node)) {
-          const [cursor, keys] = await node.scan(cursors[run] ?? "0", "COUNT", PAGE_KEYS);
-          const sessions = keys.filter((key) => key.startsWith(wanted.prefix));
-          const records = await readRecords(node, sessions, wanted);
-          cursors = { ...cursors, [run]: cursor };
-          yield { records, keys: keys.length, cursors };
-        }
+        cursors = yield* walkNode(node, wanted, cursors);
       }
     } catch (error) {
       throw new ForeignRedisError(error);
@@ -113,29 +96,30 @@ export class ForeignRedis {
   }
 }
 
+async function* walkNode(
+  node: Redis,
+  wanted: ForeignKeys,
+  from: Cursors,
+): AsyncGenerator<ForeignPage, Cursors> {
+  let cursors = from;
+  const reader = new RecordReader(node, wanted);
+  try {
+    // Asked at each step: the driver may have connected to another one meanwhile.
+    for (let run = await runOf(node); cursors[run] !== "0"; run = await runOf(node)) {
+      // After a failover, the reader may still be connected to the former primary.
+      if (cursors[run] === undefined) reader.close();
+      const [cursor, keys] = await node.scanBuffer(cursors[run] ?? "0", "COUNT", PAGE_KEYS);
+      for await (const read of reader.read(keys)) yield { ...read, keys: 0, cursors: undefined };
+      cursors = { ...cursors, [run]: cursor.toString() };
+      yield { records: [], keys: keys.length, cursors };
+    }
+    return cursors;
+  } finally {
+    reader.close();
+  }
+}
+
 async function runOf(node: Redis): Promise<string> {
   const { host = "", port = 0 } = node.options;
   return /^run_id:(\w+)/m.exec(await node.info("server"))?.[1] ?? `${host}:${port}`;
-}
-
-/** Reads keys. Those of another type, and those that are gone by now, are left out. */
-async function readRecords(
-  node: Redis,
-  keys: readonly string[],
-  { prefix, type }: ForeignKeys,
-): Promise<ForeignRecord[]> {
-  const askedAtMs = systemClock.wallMs();
-  const records = keys.map(async (key) => {
-    const read = type === "hash" ? node.hgetallBuffer(key) : node.getBuffer(key);
-    const [value, ttlMs] = await Promise.all([read.catch(passOverOtherType), node.pttl(key)]);
-    if (value === null || ttlMs < -1) return [];
-    const expiresAtMs = ttlMs === -1 ? undefined : askedAtMs + ttlMs;
-    return [{ id: key.slice(prefix.length), value, expiresAtMs }];
-  });
-  return (await Promise.all(records)).flat();
-}
-
-function passOverOtherType(error: unknown): null {
-  if (error instanceof Error && error.message.startsWith("WRONGTYPE")) return null;
-  throw error;
 }

@@ -1,5 +1,5 @@
 import type { Fields } from "./fields.js";
-import type { ForeignKeys } from "./foreign-redis.js";
+import type { ForeignKeys } from "./record-reader.js";
 import { type Login, type LoginRules, springLogin } from "./spring-login.js";
 import { UnreadableError } from "./unreadable.js";
 

@@ -19,6 +19,9 @@ const FRUITLESS_ATTEMPTS_MAX = 60;
 
 const RETRY_MS = 1000;
 
+/** The distinct reasons in a report. A reason can name a class, so the source could supply many. */
+const REASONS_MAX = 100;
+
 const PASSING: ReadonlySet<number> = new Set([status.UNAVAILABLE, status.RESOURCE_EXHAUSTED]);
 const REFUSED: number = status.INVALID_ARGUMENT;
 
@@ -55,36 +58,43 @@ export class Importer {
       refusals: {},
       shortened: 0,
       attributes: [],
+      zoneless: [],
     };
   }
 
-  /** Resolves once each session of the page has its answer. Rejects with `ImportStoppedError`, or as `send` does. */
-  async take(page: ForeignPage): Promise<void> {
+  /**
+   * Imports a page, and yields after each request, so that the caller can stop. Throws an
+   * `ImportStoppedError`, or as `send` does.
+   */
+  async *take(page: ForeignPage): AsyncGenerator<void> {
+    for (const reason of page.refusals ?? []) this.#refuse(reason);
     const itemsMax = Math.min(BATCH_ITEMS_MAX, this.#options.rate);
     let batch: ForeignSession[] = [];
     let bytes = 0;
     for (const { item, size } of this.#itemsOf(page)) {
       if (batch.length === itemsMax || bytes + size > BATCH_BYTES_MAX) {
-        await this.#deliver(batch);
+        yield* this.#deliver(batch);
         [batch, bytes] = [[], 0];
       }
       batch.push(item);
       bytes += size;
     }
-    await this.#deliver(batch);
-    this.progress.cursors = page.cursors;
+    yield* this.#deliver(batch);
+    this.progress.cursors = page.cursors ?? this.progress.cursors;
     this.progress.keys += page.keys;
   }
 
   #itemsOf({ records }: ForeignPage): { item: ForeignSession; size: number }[] {
     return records.flatMap((record) => {
       try {
-        const item = mapRecord(record, this.#options.mapping);
+        const { attributes, zoneless } = this.progress;
+        const item = mapRecord(record, this.#options.mapping, (path) => {
+          if (!zoneless.includes(path)) zoneless.push(path);
+        });
         if (typeof item === "string") {
           raise(this.progress.counts, item);
           return [];
         }
-        const { attributes } = this.progress;
         for (const name of item.session?.attributes.keys() ?? []) {
           if (!attributes.includes(name)) attributes.push(name);
         }
@@ -99,7 +109,7 @@ export class Importer {
     });
   }
 
-  async #deliver(batch: ForeignSession[]): Promise<void> {
+  async *#deliver(batch: ForeignSession[]): AsyncGenerator<void> {
     let open = batch;
     let fruitless = 0;
     while (open.length > 0) {
@@ -107,27 +117,34 @@ export class Importer {
       if (waitMs > 0) await sleep(waitMs);
       this.#nextCallAtMs = systemClock.monotonicMs() + (1000 * open.length) / this.#options.rate;
       const results = await this.#options.send(open);
+      const isSettled = results.map((result) => this.#settle(result));
+      yield;
       const mayWait = fruitless < FRUITLESS_ATTEMPTS_MAX;
-      const isSettled = results.map((result) => this.#settle(result, mayWait));
+      for (const { error } of results) {
+        if (error === undefined || error.code === REFUSED) continue;
+        if (mayWait && PASSING.has(error.code)) continue;
+        throw new ImportStoppedError(`Cannot go on with the import: ${error.message}`);
+      }
       fruitless = isSettled.includes(true) ? 0 : fruitless + 1;
       open = open.filter((_item, index) => isSettled[index] !== true);
       if (open.length > 0) await sleep(RETRY_MS);
     }
   }
 
-  /** Counts a result; false where its item has to be sent again. */
-  #settle({ outcome, error, shortened }: ImportResult, mayWait: boolean): boolean {
+  /** Counts a result. Returns false if it is not final. */
+  #settle({ outcome, error, shortened }: ImportResult): boolean {
     if (shortened) this.progress.shortened += 1;
     if (error === undefined) raise(this.progress.counts, OUTCOMES.get(outcome) ?? "unknown");
     else if (error.code === REFUSED) this.#refuse(error.message);
-    else if (mayWait && PASSING.has(error.code)) return false;
-    else throw new ImportStoppedError(`Cannot go on with the import: ${error.message}`);
+    else return false;
     return true;
   }
 
   #refuse(reason: string): void {
-    raise(this.progress.counts, "refused");
-    raise(this.progress.refusals, reason);
+    const { counts, refusals } = this.progress;
+    const hasRoom = reason in refusals || Object.keys(refusals).length < REASONS_MAX;
+    raise(counts, "refused");
+    raise(refusals, hasRoom ? reason : "other reasons");
   }
 }
 

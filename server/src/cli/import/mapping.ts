@@ -2,8 +2,8 @@ import { ForeignSession, type Timestamp } from "@coatcheck/proto";
 
 import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
 import { Fields } from "./fields.js";
-import type { ForeignRecord } from "./foreign-redis.js";
 import { type Format, FORMATS } from "./formats.js";
+import type { ForeignRecord } from "./record-reader.js";
 import type { LoginRules } from "./spring-login.js";
 import { UnreadableError } from "./unreadable.js";
 

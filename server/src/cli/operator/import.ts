@@ -1,9 +1,4 @@
-import {
-  FindSessionsRequest,
-  type ForeignSession,
-  type ImportResult,
-  SessionState,
-} from "@coatcheck/proto";
+import { FindSessionsRequest, type ForeignSession, SessionState } from "@coatcheck/proto";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { parseDuration } from "../../base/duration.js";
@@ -11,16 +6,19 @@ import { silentLog } from "../../base/log.js";
 import { redisCredentials } from "../../configuration/redis-credentials.js";
 import { parseRedisUrl } from "../../store/redis/link/connection.js";
 import { Checkpoint, CheckpointError, type Progress } from "../import/checkpoint.js";
-import { ForeignRedis, ForeignRedisError } from "../import/foreign-redis.js";
+import { type ForeignPage, ForeignRedis, ForeignRedisError } from "../import/foreign-redis.js";
 import { FORMATS } from "../import/formats.js";
 import { Importer, ImportStoppedError } from "../import/importer.js";
 import { FACTS, type Mapping } from "../import/mapping.js";
+import { findUnusedMarkers, MistypedPathError } from "../import/marker-paths.js";
 import { ProgressBar } from "../import/progress-bar.js";
 import { parseCount } from "./audit.js";
+import { runBulk } from "./bulk.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import { parseName } from "./many-sessions.js";
 import type { Operator, Runner } from "./operator.js";
+import type { Printer, Row } from "./print.js";
 
 interface ImportOptions extends Mapping {
   readonly from: string;
@@ -35,6 +33,12 @@ interface ImportOptions extends Mapping {
 
 interface Job extends ImportOptions {
   readonly tenantId: string;
+}
+
+interface PageHandlers {
+  readonly importer: Importer;
+  readonly checkpoint: Checkpoint | undefined;
+  readonly bar: ProgressBar;
 }
 
 type Paths = Readonly<Record<string, string>>;
@@ -87,6 +91,11 @@ export function addImportCommand(program: Command, run: Runner): void {
     )
     .option("--dry-run", "only say what would happen")
     .option("--compare", "only compare both stores, and fail where they differ")
+    .addHelpText(
+      "after",
+      "\nA date without a time zone is read in this machine's zone, which TZ overrides." +
+        "\nThe exception is a plain day such as 2026-01-31, which is midnight UTC.",
+    )
     .action(async (tenantId: string, options: ImportOptions) => {
       await run(async (operator) => {
         await importSessions(operator, { ...options, tenantId }).catch(explain);
@@ -104,26 +113,97 @@ async function importSessions(operator: Operator, job: Job): Promise<void> {
   const method = connection.sessions.importSessions.bind(connection.sessions);
   const onlyHere = isComparing ? await findImported(operator, job) : new Set<string>();
   const liveHere = onlyHere.size;
-  const { counts, refusals, shortened, attributes } = await walk(job, async (items) => {
+  async function send(items: ForeignSession[]) {
     const { results } = await call(connection, method, { ...request, items });
     for (const { sessionId } of results) onlyHere.delete(sessionId);
     return results;
-  });
+  }
+  // An import may go on at another rate.
+  const checkpoint =
+    job.checkpoint === undefined ? undefined : new Checkpoint(job.checkpoint, { ...job, rate: 0 });
+  const importer = new Importer({ mapping: job, rate: job.rate, send }, checkpoint?.read());
+  const source = sourceOf(job);
+  const { type, prefix } = FORMATS[job.format];
+  const wanted = { type, prefix: job.prefix ?? prefix };
+  let steps: AsyncGenerator<void> | undefined;
+  try {
+    const bar = new ProgressBar(await source.open());
+    const unusedPaths = await findUnusedMarkers(source.walk(wanted, {}), job);
+    checkpoint?.write(importer.progress);
+    const pages = source.walk(wanted, importer.progress.cursors);
+    steps = importPages(pages, { importer, checkpoint, bar });
+    let isComplete = false;
+    await runBulk({
+      step: async () => {
+        isComplete = (await steps?.next().catch(explain))?.done === true;
+        return !isComplete;
+      },
+      report: () => {
+        if (!isComplete) bar.end();
+        // Before the end, only_here would name live sessions that were not compared yet.
+        const compared = isComparing && isComplete;
+        report(print, importer.progress, {
+          attributes_in_no_session: Object.keys(job.attribute ?? {}).filter(
+            (name) => isComplete && !importer.progress.attributes.includes(name),
+          ),
+          paths_in_no_session: unusedPaths,
+          ...(compared ? { live_here: liveHere, only_here: [...onlyHere] } : {}),
+          ...(isComplete ? {} : { incomplete: true }),
+        });
+        for (const path of unusedPaths) print.note(`No session has ${path}: check its spelling.`);
+      },
+      howToFinish: () => "Run the same command again: no session is imported twice.",
+    });
+  } finally {
+    await steps?.return(undefined);
+    source.close();
+  }
+  failUnlessClean(importer.progress, isComparing ? onlyHere : undefined);
+}
 
-  const found = Object.values(counts).reduce((sum, count) => sum + count, 0);
+/** Yields after each request and each page. */
+async function* importPages(
+  pages: AsyncIterable<ForeignPage>,
+  { importer, checkpoint, bar }: PageHandlers,
+): AsyncGenerator<void> {
+  for await (const page of pages) {
+    yield* importer.take(page);
+    if (page.cursors === undefined) continue;
+    checkpoint?.write(importer.progress);
+    bar.show(importer.progress.keys);
+    yield;
+  }
+  bar.end();
+  checkpoint?.remove();
+}
+
+function report(print: Printer, progress: Progress, findings: Row): void {
+  const { counts, refusals, shortened, zoneless } = progress;
   print.one({
-    found,
+    found: foundIn(progress),
     ...counts,
     shortened,
-    attributes_in_no_session: Object.keys(job.attribute ?? {}).filter(
-      (name) => !attributes.includes(name),
-    ),
     refusals: Object.entries(refusals).map(([reason, count]) => `${count}: ${reason}`),
-    ...(isComparing ? { live_here: liveHere, only_here: [...onlyHere] } : {}),
+    dates_without_zone: zoneless,
+    ...findings,
   });
-  if (shortened > 0)
+  if (shortened > 0) {
     print.note(`${shortened} end sooner here than there if not used: see --policy.`);
-  const { refused = 0, missing = 0, anonymous = 0 } = counts;
+  }
+  if (zoneless.length > 0) {
+    const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
+    print.note(`Times without a zone were read as ${timeZone}. Set TZ if the source uses another.`);
+  }
+}
+
+function foundIn({ counts }: Progress): number {
+  return Object.values(counts).reduce((sum, count) => sum + count, 0);
+}
+
+/** @param onlyHere the result of a comparison, if there was one. */
+function failUnlessClean(progress: Progress, onlyHere: ReadonlySet<string> | undefined): void {
+  const found = foundIn(progress);
+  const { refused = 0, missing = 0, anonymous = 0 } = progress.counts;
   if (found === anonymous) {
     throw new CommandError(
       EXIT.failed,
@@ -131,42 +211,12 @@ async function importSessions(operator: Operator, job: Job): Promise<void> {
     );
   }
   if (refused > 0) throw new CommandError(EXIT.failed, `Refused: ${refused} of ${found} sessions`);
-  if (isComparing && missing + onlyHere.size > 0) {
+  if (onlyHere !== undefined && missing + onlyHere.size > 0) {
     throw new CommandError(
       EXIT.failed,
       `The stores differ: ${missing} missing, ${onlyHere.size} only here`,
     );
   }
-}
-
-async function walk(
-  job: Job,
-  send: (items: ForeignSession[]) => Promise<ImportResult[]>,
-): Promise<Progress> {
-  // An import may go on at another rate.
-  const checkpoint =
-    job.checkpoint === undefined ? undefined : new Checkpoint(job.checkpoint, { ...job, rate: 0 });
-  const importer = new Importer({ mapping: job, rate: job.rate, send }, checkpoint?.read());
-  const { progress } = importer;
-  const { type, prefix } = FORMATS[job.format];
-  const source = sourceOf(job);
-  let bar: ProgressBar | undefined;
-  try {
-    bar = new ProgressBar(await source.open());
-    for await (const page of source.walk(
-      { type, prefix: job.prefix ?? prefix },
-      progress.cursors,
-    )) {
-      await importer.take(page);
-      checkpoint?.write(progress);
-      bar.show(progress.keys);
-    }
-  } finally {
-    bar?.end();
-    source.close();
-  }
-  checkpoint?.remove();
-  return progress;
 }
 
 /** Lists the ids of the live sessions that came from this store. */
@@ -208,6 +258,7 @@ function sourceOf({ from, fromPasswordFile: passwordPath, fromCa: caPath }: Job)
 
 function explain(error: unknown): never {
   if (error instanceof CheckpointError) throw new CommandError(EXIT.usage, error.message);
+  if (error instanceof MistypedPathError) throw new CommandError(EXIT.usage, error.message);
   if (error instanceof ForeignRedisError) throw new CommandError(EXIT.unavailable, error.message);
   if (error instanceof ImportStoppedError) throw new CommandError(EXIT.failed, error.message);
   throw error;

@@ -1,5 +1,8 @@
+import { Readable } from "node:stream";
+
 import { Importer } from "#server/cli/import/importer.js";
 import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
+import { findUnusedMarkers } from "#server/cli/import/marker-paths.js";
 import { millisToTimestamp } from "#server/codec/convert.js";
 import { type ForeignSession, ImportOutcome, ImportResult } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
@@ -211,6 +214,10 @@ describe("an importer", () => {
   }));
   const page = { records, keys: 65, cursors: { run: "7" } };
 
+  async function finish(steps: AsyncGenerator<void>): Promise<void> {
+    while ((await steps.next()).done !== true);
+  }
+
   /** An importer whose first items fail with these codes, and the sizes of its calls. */
   function importerWith(codes: status[]) {
     const sizes: number[] = [];
@@ -237,7 +244,7 @@ describe("an importer", () => {
   it("keeps to its rate", async () => {
     const startedMs = performance.now();
 
-    await importerWith([]).importer.take(page);
+    await finish(importerWith([]).importer.take(page));
 
     // A fifth of a second for the first 64, by timers that round.
     expect(performance.now() - startedMs).toBeGreaterThan(190);
@@ -246,7 +253,7 @@ describe("an importer", () => {
   it("sends again what there was no room for, and not what is wrong", async () => {
     const { importer, sizes } = importerWith([status.RESOURCE_EXHAUSTED, status.INVALID_ARGUMENT]);
 
-    await importer.take(page);
+    await finish(importer.take(page));
 
     expect(sizes).toEqual([64, 1, 1]);
     expect(importer.progress.counts).toEqual({ imported: 64, refused: 1 });
@@ -264,7 +271,7 @@ describe("an importer", () => {
       expiresAtMs: undefined,
     }));
 
-    await importer.take({ ...page, records: both });
+    await finish(importer.take({ ...page, records: both }));
 
     expect(importer.progress.counts).toEqual({ imported: 1, refused: 1 });
   });
@@ -272,7 +279,47 @@ describe("an importer", () => {
   it("does not move past a page that failed", async () => {
     const { importer } = importerWith([status.INTERNAL]);
 
-    await expect(importer.take(page)).rejects.toThrow("Cannot go on");
+    await expect(finish(importer.take(page))).rejects.toThrow("Cannot go on");
     expect(importer.progress.cursors).toEqual({});
+    expect(importer.progress.counts).toEqual({ imported: 63 });
+  });
+});
+
+describe("the check of --unless and --map actor", () => {
+  async function check(mapping: Partial<Mapping>, ...values: (string | Record<string, Buffer>)[]) {
+    const records = values.map((value) => ({
+      id: "old",
+      value: typeof value === "string" ? Buffer.from(value) : value,
+      expiresAtMs: undefined,
+    }));
+    const pages = Readable.from([{ records }]);
+    return await findUnusedMarkers(pages, { format: "json", origin: "", ...mapping });
+  }
+
+  it.each(["data.mvoed", "data.move", "data.Moved", "data.movedd", "dada.moved", "moved"])(
+    "refuses %s if sessions have data.moved",
+    async (unless) => {
+      await expect(check({ unless }, "{", '{"data":{"moved":true}}')).rejects.toThrow(
+        `No session has the path ${unless}`,
+      );
+    },
+  );
+
+  it("refuses an actor in the wrong case, and a Spring attribute without its prefix", async () => {
+    const actor = { map: { actor: "adminId" } };
+    const marker = { format: "spring", unless: "moved" } as const;
+
+    await expect(check(actor, '{"admin_id":1}')).rejects.toThrow("a field named admin_id");
+    await expect(check(marker, hash({ "sessionAttr:moved": "true" }))).rejects.toThrow(
+      "a field named sessionAttr:moved",
+    );
+  });
+
+  it("accepts a path that some session has, and returns one that resembles nothing", async () => {
+    const mapping = { unless: "moved", map: { actor: "impersonator.id" } };
+
+    expect(await check(mapping, '{"id":1,"move":1}', '{"moved":null}')).toEqual([
+      "impersonator.id",
+    ]);
   });
 });
