@@ -36,12 +36,22 @@ export function parseYaml<File>(text: string, schema: z.ZodType<File>): File {
     throw new ConfigurationFileError(explain(result.error, root, text));
   } catch (error) {
     if (!(error instanceof YamlFault)) throw error;
-    throw new ConfigurationFileError(`line ${lineAt(text, error.offset)} ${error.message}`);
+    throw new ConfigurationFileError(
+      `line ${lineAt(text, error.offset)} ${error.message}${hintAt(text, error.offset)}`,
+    );
   }
 }
 
 function lineAt(text: string, offset: number): number {
   return text.slice(0, offset).split("\n").length;
+}
+
+/** Points out a character that looks like a space, which pasting from a web page leaves behind. */
+function hintAt(text: string, offset: number): string {
+  const line = text.split("\n")[lineAt(text, offset) - 1] ?? "";
+  return /[\u00a0\u2007\u200b\u202f\u3000]/.test(line)
+    ? "; the line has a non-breaking or other special space: replace it with a plain one"
+    : "";
 }
 
 function explain({ issues }: z.ZodError, root: YamlValue, text: string): string {
@@ -50,7 +60,7 @@ function explain({ issues }: z.ZodError, root: YamlValue, text: string): string 
   if (issue === undefined) return "it is not a configuration";
   const unknown = issue.code === "unrecognized_keys" ? issue.keys.slice(0, 1) : [];
   const { offset } = nodesAlong(root, [...issue.path, ...unknown]).at(-1) ?? root;
-  return `${describe(issue, root)} (line ${lineAt(text, offset)})`;
+  return `${describe(issue, root)} (line ${lineAt(text, offset)})${hintAt(text, offset)}`;
 }
 
 function describe(issue: z.core.$ZodIssue, root: YamlValue): string {

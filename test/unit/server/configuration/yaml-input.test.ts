@@ -98,6 +98,8 @@ cookie: { persistent: false }`;
     ["polices: &unused {}", "polices: there is no such key (line 1)"],
     ["callers:\n- tenants: *\n", "line 2 is not YAML (BAD_ALIAS): put a value that begins with *"],
     ["policies:\n\tweb: {}", "line 2 is not YAML (TAB_AS_INDENT): indent with spaces"],
+    ["tenants:\u00a0[]\nlimits: {}", "the line has a non-breaking"],
+    ["limits:\n\u00a0\u00a0log_events: 1000", "the line has a non-breaking"],
     ["tenants:\n- id: {{ id }}", "line 2 has a list or a map as a key"],
     ["tenants:\n- id: a\n- id: null", "is null: it must be 1 to 128 bytes"],
     ["tenants:\n- id: a\n- id: a", "it must be named once in the file (line 3)"],
