@@ -4,7 +4,7 @@ import tls from "node:tls";
 import { experimental, type ServerCredentials } from "@grpc/grpc-js";
 
 import { systemClock } from "../base/clock.js";
-import { type FileWatch, watchFiles } from "../base/file-watch.js";
+import { type FileWatch, stateOf, watchFiles } from "../base/file-watch.js";
 import type { Log } from "../base/log.js";
 import { PemError, readPem } from "../base/pem.js";
 import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/small-file.js";
@@ -60,6 +60,8 @@ export class CertificateFiles implements experimental.CertificateProvider {
   readonly #identityListeners = new Set<IdentityListener>();
   #current: CertificateSet;
   #watch: FileWatch | undefined;
+  /** The last refusal and the state of its files, so that a signal and a poll log it once. */
+  #refused = "";
 
   /** Reads the files. Throws a `CertificateError` where they cannot be used. */
   constructor(files: TlsFiles, log: Log) {
@@ -90,9 +92,7 @@ export class CertificateFiles implements experimental.CertificateProvider {
 
   /** Follows the files from now on. */
   start(): void {
-    const { certPath, keyPath, clientCaPath } = this.#files;
-    const paths = [certPath, keyPath, ...(clientCaPath === undefined ? [] : [clientCaPath])];
-    this.#watch ??= watchFiles(paths, POLL_MS, () => {
+    this.#watch ??= watchFiles(pathsOf(this.#files), POLL_MS, () => {
       this.reload();
     });
     // They may have changed since they were read.
@@ -115,6 +115,9 @@ export class CertificateFiles implements experimental.CertificateProvider {
       this.#log.info({ path: this.#files.certPath }, "the certificates were reloaded");
     } catch (error) {
       const why = error instanceof CertificateError ? error.message : "they cannot be used";
+      const refused = `${why}\n${stateOf(pathsOf(this.#files))}`;
+      if (refused === this.#refused) return;
+      this.#refused = refused;
       this.#log.error({ why }, "the certificates stay as they were: the files were refused");
     }
   }
@@ -141,6 +144,10 @@ export class CertificateFiles implements experimental.CertificateProvider {
   removeIdentityCertificateListener(listener: IdentityListener): void {
     this.#identityListeners.delete(listener);
   }
+}
+
+function pathsOf({ certPath, keyPath, clientCaPath }: TlsFiles): readonly string[] {
+  return [certPath, keyPath, ...(clientCaPath === undefined ? [] : [clientCaPath])];
 }
 
 function identityOf({ cert, key }: CertificateSet): experimental.IdentityCertificateUpdate {

@@ -2,7 +2,12 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { readCertificates, readIdentity } from "#server/transport/certificate-files.js";
+import { silentLog } from "#server/base/log.js";
+import {
+  CertificateFiles,
+  readCertificates,
+  readIdentity,
+} from "#server/transport/certificate-files.js";
 import { afterAll, describe, expect, it } from "vitest";
 
 import { TestCa } from "../../../../fixtures/certificates.js";
@@ -52,6 +57,18 @@ describe("PEM files", () => {
 
     expect(() => readIdentity(certPath, derKey)).toThrow("it is binary (DER or PKCS#12)");
     expect(() => readCertificates(derCert)).toThrow("it is binary (DER or PKCS#12)");
+  });
+
+  it("are logged as refused once, however often they are read", () => {
+    const lines: string[] = [];
+    const log = { ...silentLog, error: (_: unknown, message: string) => lines.push(message) };
+    const files = new CertificateFiles({ certPath, keyPath: write("key", key) }, log);
+    write("key", "nothing");
+
+    files.reload();
+    files.reload();
+
+    expect(lines).toHaveLength(1);
   });
 
   it("do not show a key that was given in place of its path", () => {
