@@ -11,7 +11,9 @@
 
 local denied = {}
 for position, words in ipairs(cjson.decode(ARGV[1])) do
-  if not redis.acl_check_cmd(unpack(words)) then
+  -- The check raises an error for a renamed command, which is no denial.
+  local is_checked, is_allowed = pcall(redis.acl_check_cmd, unpack(words))
+  if is_checked and not is_allowed then
     denied[#denied + 1] = tostring(position)
   end
 end

@@ -40,7 +40,7 @@ export function addDoctorCommand(program: Command, printer: () => Printer): void
 }
 
 async function inspect(): Promise<readonly Finding[]> {
-  const { redisUrl, namespace, redisCaPath, redisPasswordPath } = readOrRefuse();
+  const { redisUrl, namespace, redisCaPath, redisPasswordPath, noAudit } = readOrRefuse();
   if (redisUrl === undefined) {
     throw new CommandError(EXIT.usage, "Set COATCHECK_REDIS_URL: without it there is no Redis");
   }
@@ -53,6 +53,7 @@ async function inspect(): Promise<readonly Finding[]> {
     return await inspectRedis({
       url: redisUrl,
       namespace,
+      noAudit,
       clock: systemClock,
       credentials: redisCredentials(
         { passwordPath: redisPasswordPath, caPath: redisCaPath },

@@ -121,12 +121,8 @@ class RedisStore implements Store {
 
   constructor(options: RedisStoreOptions) {
     this.#options = options;
-    const {
-      commandTimeoutMs = COMMAND_TIMEOUT_MS,
-      pubSub = true,
-      logRetention,
-      credentials,
-    } = options;
+    const { commandTimeoutMs = COMMAND_TIMEOUT_MS, pubSub = true } = options;
+    const { logRetention, credentials } = options;
     const target = parseRedisUrl(options.url);
     const keys = createKeySpace(options.namespace ?? "cc:");
     this.#channel = keys.notificationChannel;
@@ -144,9 +140,9 @@ class RedisStore implements Store {
       auditLength: options.auditLength ?? AUDIT_LENGTH,
       knowledge: new PartitionKnowledge(clock, events),
       states: this.#state,
-      onDenied: this.#logDenied,
+      onDenied: this.#checkRights,
       onReady: () => {
-        this.#logDenied(undefined);
+        this.#checkRights();
         // A running authority never ends for what it finds: its log and a metric tell.
         if (this.#hasStarted) this.#preflight.check().catch(ignore);
       },
@@ -155,7 +151,8 @@ class RedisStore implements Store {
       },
     });
     const { client } = this.#connections;
-    this.#rights = new Rights({ client, keys, clock, log });
+    const noAudit = options.auditLength === 0;
+    this.#rights = new Rights({ client, keys, user: target.username, noAudit, clock, log });
     this.#preflight = new Preflight({ client, clock, log });
     this.audit = {
       appendDenied: (partition, calls) => appendDenied(this.#connections.calls, partition, calls),
@@ -194,7 +191,10 @@ class RedisStore implements Store {
     this.#subscribe();
     await this.#connections.connect();
     this.#hasStarted = true;
-    if (this.#connections.calls.isConnected) await this.#preflight.check();
+    if (this.#connections.calls.isConnected) {
+      await this.#preflight.check();
+      if (this.#rights.isDue) await this.#rights.check();
+    }
     const { blockers } = this.#preflight;
     if (blockers.length > 0 && this.#options.dangerousRedis !== true) {
       throw new UnsafeRedisError(blockers);
@@ -221,12 +221,14 @@ class RedisStore implements Store {
 
   condition(): StoreCondition {
     const { lost, replayed } = this.#report.reassertion;
+    const { isBlocking } = this.#rights;
+    const failed = new Set(this.#preflight.failures.map(({ check }) => check));
     return {
       eventsLost: lost,
       eventsReasserted: replayed,
       ...this.#connections.condition(),
-      unservedMs: this.#log.unservedMs(),
-      unfitChecks: [...new Set(this.#preflight.failures.map(({ check }) => check))],
+      unservedMs: this.#log.unservedMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
+      unfitChecks: isBlocking ? [...failed, "permissions"] : [...failed],
     };
   }
 
@@ -261,8 +263,8 @@ class RedisStore implements Store {
     ]);
   }
 
-  readonly #logDenied = (error: unknown): void => {
-    this.#rights.logDenied(error).catch(ignore);
+  readonly #checkRights = (): void => {
+    this.#rights.check().catch(ignore);
   };
 
   #createSessions(): SessionStore {
@@ -308,7 +310,7 @@ class RedisStore implements Store {
     }
     subscriber.on("ready", () => {
       subscriber.subscribe(this.#channel).catch((error: unknown) => {
-        if (failureReason(error) === "NOPERM") this.#logDenied(error);
+        if (failureReason(error) === "NOPERM") this.#checkRights();
       });
     });
     subscriber.on("message", (_channel: string, partition: string) => {
@@ -334,10 +336,10 @@ class RedisStore implements Store {
   }
 
   async #reapAll(): Promise<void> {
-    const isDue = this.#preflight.isDue || this.#rights.isDue;
-    if (this.#connections.client.status === "ready" && isDue) {
-      await this.#preflight.check();
-      await this.#rights.logDenied(undefined);
+    if (this.#connections.client.status === "ready") {
+      const { isDue } = this.#preflight;
+      if (isDue) await this.#preflight.check();
+      if (isDue || this.#rights.isDue) await this.#rights.check();
     }
     await this.#connections.prepare();
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {

@@ -1,4 +1,5 @@
-import { type Finding, ok, warn } from "./finding.js";
+import { findDenial, type PermissionQuery } from "../link/permissions.js";
+import { type Finding, ok, refuse, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
 /** Judges the user that we are to Redis. */
@@ -9,6 +10,13 @@ export function judgeUser({ user }: NodeState): Finding {
   return user === "default"
     ? warn("user", "the default user, who may do everything; make one with its own rights")
     : ok("user", user);
+}
+
+/** Checks the user's permissions, as a running authority does. */
+export async function inspectPermissions(query: PermissionQuery): Promise<Finding> {
+  const denial = await findDenial(query);
+  if (denial === undefined) return ok("permissions", "nothing that Coatcheck uses is denied");
+  return (denial.isBlocking ? refuse : warn)("permissions", denial.message);
 }
 
 /** Judges the commands that can stop and crash the server. */

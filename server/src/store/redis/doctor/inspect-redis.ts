@@ -2,6 +2,9 @@ import type { Clock } from "../../../base/clock.js";
 import { createPlainClient, parseRedisUrl, type RedisCredentials } from "../link/connection.js";
 import { DatabaseError } from "../link/database.js";
 import { createKeySpace } from "../link/keys.js";
+import { replyCode } from "../link/redis-error.js";
+import type { ScriptClient } from "../link/scripts.js";
+import { inspectPermissions } from "./access.js";
 import { inspectAuditTrail } from "./audit-trail.js";
 import { type Finding, refuse } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
@@ -21,6 +24,8 @@ interface InspectOptions {
   readonly namespace: string;
   readonly clock: Clock;
   readonly credentials?: (() => RedisCredentials) | undefined;
+  /** True if the authority writes no audit trail, and needs no permissions for it. */
+  readonly noAudit?: boolean | undefined;
 }
 
 /** A Redis that cannot be reached or does not let us in. The message holds nothing of the URL. */
@@ -33,8 +38,9 @@ export const INSPECTION_TIMEOUT_MS = 5_000;
 
 /** Looks at a Redis and returns its findings, every check once for each node. */
 export async function inspectRedis(options: InspectOptions): Promise<readonly Finding[]> {
-  const { url, namespace, clock, credentials } = options;
-  const client = createPlainClient(parseRedisUrl(url), {
+  const { url, credentials } = options;
+  const target = parseRedisUrl(url);
+  const client = createPlainClient(target, {
     name: "doctor",
     commandTimeoutMs: INSPECTION_TIMEOUT_MS,
     credentials,
@@ -48,15 +54,7 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
   });
   try {
     await client.connect();
-    const { findings } = await inspectNodes(client, clock);
-    const keys = createKeySpace(namespace);
-    return [
-      ...findings,
-      await inspectSchema(client, keys),
-      await inspectTimeAhead(client, keys),
-      await inspectTimesToLive(client, namespace),
-      await inspectAuditTrail(client, { keys, clock }),
-    ];
+    return await inspectAll(client, { ...options, user: target.username });
   } catch (error) {
     if (refusal !== undefined) return [refusal];
     const code = codeOf(error) ?? trouble;
@@ -68,6 +66,25 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
   } finally {
     client.disconnect();
   }
+}
+
+async function inspectAll(
+  client: ScriptClient,
+  { namespace, clock, user, noAudit }: InspectOptions & { readonly user: string | undefined },
+): Promise<readonly Finding[]> {
+  const keys = createKeySpace(namespace);
+  const findings: Finding[] = [];
+  try {
+    findings.push(...(await inspectNodes(client, clock)).findings);
+    findings.push(await inspectSchema(client, keys));
+    findings.push(await inspectTimeAhead(client, keys));
+    findings.push(await inspectTimesToLive(client, namespace));
+    findings.push(await inspectAuditTrail(client, { keys, clock }));
+  } catch (error) {
+    if (replyCode(error) !== "NOPERM") throw error;
+    findings.push(refuse("incomplete", "a missing permission prevented the remaining checks"));
+  }
+  return [...findings, await inspectPermissions({ client, keys, user, noAudit })];
 }
 
 /** The code of an error, and nothing else: a driver's error carries hosts and arguments. */

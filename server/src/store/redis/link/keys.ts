@@ -28,6 +28,7 @@ export const HASH_TAGS: readonly string[] = [
 
 /** The names of the keys of one deployment, under its namespace. */
 export interface KeySpace {
+  readonly namespace: string;
   /** The head of a partition. Every other key of it begins with the same tag. */
   head(partition: number): string;
   session(partition: number, sessionId: string): string;
@@ -60,6 +61,7 @@ export function createKeySpace(namespace: string): KeySpace {
     return found;
   }
   return {
+    namespace,
     head: (partition) => `${prefix(partition)}head`,
     session: (partition, sessionId) => `${prefix(partition)}s:${sessionId}`,
     index: (partition, subject) => `${prefix(partition)}u:${subject}`,

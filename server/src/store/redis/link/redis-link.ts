@@ -73,8 +73,8 @@ export interface LinkOptions {
   readonly waitMaxMs: number;
   /** Tells if a partition is open on the other connection. */
   readonly isOpenElsewhere: (partition: number) => boolean;
-  /** Told of an error with which Redis denied a command to the user. */
-  readonly onDenied: (error: unknown) => void;
+  /** Called when Redis denies a command to the user. */
+  readonly onDenied: () => void;
 }
 
 /** A call of a script in a partition. */
@@ -223,7 +223,7 @@ export class RedisLink {
       const code = replyCode(error);
       const reason = failureReason(error);
       this.#state.failed(name, call.partition, reason);
-      if (reason === "NOPERM") this.#onDenied(error);
+      if (reason === "NOPERM") this.#onDenied();
       this.#measure(name, isRefusal(code) ? "refused" : "unknown", startedAtMs);
       if (isChangeOfPrimary(code)) {
         this.#close(call.partition);
