@@ -57,6 +57,9 @@ export function mapRecord(
   const format: Format = FORMATS[mapping.format];
   const fields = fieldsOf(record, mapping);
   const { map = {}, unless = [] } = mapping;
+  function name(fact: Fact): string {
+    return map[fact] === undefined ? "" : fields.name(map[fact]);
+  }
   function label(fact: Fact): string {
     return map[fact] === undefined ? "" : fields.label(map[fact]);
   }
@@ -68,9 +71,10 @@ export function mapRecord(
     if (parsed !== undefined || fact !== "not_after") return parsed?.atMs;
     throw new UnreadableError(`${map[fact]} has no value, so the end of the session is unknown`);
   }
-  if ([unless].flat().some((path) => hasMarker(fields, path))) return "skipped";
+  if ([unless].flat().some((path) => fields.get(path) !== undefined)) return "skipped";
   const { subject, actor } = format.login(fields, mapping);
   if (subject === "" && mapping.anonymous !== true) return "anonymous";
+  for (const path of [unless, map.actor ?? []].flat()) refuseHiddenMarker(fields, path);
   const { atMs, slidingMs = mapping.sliding } = format.expiry?.(fields, record.expiresAtMs) ?? {
     atMs: record.expiresAtMs,
   };
@@ -82,10 +86,10 @@ export function mapRecord(
       policy: mapping.policy ?? "",
       clientId: mapping.client ?? "",
       origin: mapping.origin,
-      actor: actor === "" ? mappedActor(fields, mapping) : actor,
+      actor: actor === "" ? name("actor") : actor,
       authenticatedAt: earliest(instant("authenticated_at")),
       device: {
-        id: map["device.id"] === undefined ? "" : fields.name(map["device.id"]),
+        id: name("device.id"),
         name: label("device.name"),
         ipAddress: label("device.ip_address"),
         userAgent: label("device.user_agent"),
@@ -99,19 +103,11 @@ export function mapRecord(
   });
 }
 
-/** Returns whether a value that restricts a session is present. */
-function hasMarker(fields: Fields, path: string): boolean {
-  const { value, missing } = fields.locate(path);
-  if (missing === undefined) return value !== null;
-  // A plain value on the way may hold the marker in another form, such as JSON within a string.
-  if (typeof value === "object" || value === undefined || value === "" || value === false) {
-    return false;
-  }
+/** A plain value on a marker's path may hold it in another form, such as JSON within a string. */
+function refuseHiddenMarker(fields: Fields, path: string): void {
+  const { value = "", missing } = fields.locate(path);
+  if (missing === undefined || typeof value === "object" || value === "" || value === false) return;
   throw new UnreadableError(`${path} leads into a value that is not an object`);
-}
-
-function mappedActor(fields: Fields, { map }: Mapping): string {
-  return map?.actor !== undefined && hasMarker(fields, map.actor) ? fields.name(map.actor) : "";
 }
 
 function attributesOf(fields: Fields, { attribute = {} }: Mapping): Map<string, string> {

@@ -23,11 +23,12 @@ export interface LoginRules {
 const NOBODY: Login = { subject: "", actor: "" };
 
 const CONTEXT = "sessionAttr:SPRING_SECURITY_CONTEXT";
-const AUTHENTICATION = `${CONTEXT}.authentication`;
+const WITHIN_AUTHENTICATION = ".authentication.";
 const INDEX_NAME =
   "sessionAttr:org.springframework.session.FindByIndexNameSessionRepository.PRINCIPAL_NAME_INDEX_NAME";
 
 const PACKAGE = "org.springframework.security.";
+const CONTEXT_CLASS = `${PACKAGE}core.context.SecurityContextImpl`;
 const ANONYMOUS = `${PACKAGE}authentication.AnonymousAuthenticationToken`;
 const OAUTH2 = `${PACKAGE}oauth2.client.authentication.OAuth2AuthenticationToken`;
 const SAML = `${PACKAGE}saml2.provider.service.authentication.Saml2Authentication`;
@@ -43,8 +44,7 @@ const JAVA_ONLY_CLASSES = new Set([
 
 /** The known classes of a context and its authentication. JSON may name no class. */
 const LOGIN_CLASSES = new Set([
-  ...["", OAUTH2, SAML, ...JAVA_ONLY_CLASSES],
-  `${PACKAGE}core.context.SecurityContextImpl`,
+  ...["", CONTEXT_CLASS, OAUTH2, SAML, ...JAVA_ONLY_CLASSES],
   `${PACKAGE}authentication.UsernamePasswordAuthenticationToken`,
   `${PACKAGE}authentication.RememberMeAuthenticationToken`,
   `${PACKAGE}web.authentication.preauth.PreAuthenticatedAuthenticationToken`,
@@ -69,12 +69,11 @@ const INTERIM_ROLE =
 
 /** Returns the login of a session. Throws an `UnreadableError` if that is uncertain. */
 export function springLogin(fields: Fields, rules: LoginRules): Login {
-  if (!fields.hashFields.some((name) => name.startsWith("sessionAttr:SPRING_SECURITY_"))) {
-    return loginWithoutSecurity(fields, rules);
-  }
-  const token = fields.get(AUTHENTICATION);
+  const context = contextField(fields, rules);
+  if (context === undefined) return loginWithoutSecurity(fields, rules);
+  const token = fields.get(`${context}.authentication`);
   if (token === undefined || !isComplete(token, rules)) return NOBODY;
-  refuseUnknownClass(fields.get(CONTEXT), rules);
+  refuseUnknownClass(fields.get(context), rules);
   const path = rules.map?.subject;
   const subject = path === undefined ? requiredName(token) : fields.name(path);
   if (subject === "") {
@@ -84,6 +83,17 @@ export function springLogin(fields: Fields, rules: LoginRules): Login {
     throw new UnreadableError("PRINCIPAL_NAME_INDEX_NAME is not the user who is logged in");
   }
   return { subject, actor: actorOf(fields, token, rules) };
+}
+
+/** Returns the field for the security context, or undefined if nothing shows Spring Security. */
+function contextField(fields: Fields, { map }: LoginRules): string | undefined {
+  const { hashFields } = fields;
+  if (hashFields.includes(CONTEXT)) return CONTEXT;
+  // An application can rename the attribute, and its mapping then leads through that name.
+  const [renamed = "", inner] = map?.subject?.split(WITHIN_AUTHENTICATION) ?? [];
+  if (inner !== undefined && classOf(fields.get(renamed)) === CONTEXT_CLASS) return renamed;
+  const hasTraces = hashFields.some((name) => name.startsWith("sessionAttr:SPRING_SECURITY_"));
+  return hasTraces ? CONTEXT : undefined;
 }
 
 function loginWithoutSecurity(fields: Fields, { map, requireRole }: LoginRules): Login {
@@ -142,8 +152,8 @@ function actorOf(fields: Fields, token: unknown, { map = {} }: LoginRules): stri
 /** Names the impersonator in the same way as the subject, so that both are the same kind of id. */
 function nameLikeSubject(source: unknown, subjectPath: string | undefined): string | undefined {
   if (subjectPath === undefined) return knownName(source);
-  if (!subjectPath.startsWith(`${AUTHENTICATION}.`)) return undefined;
-  const names = subjectPath.slice(AUTHENTICATION.length + 1).split(".");
+  const names = subjectPath.split(WITHIN_AUTHENTICATION)[1]?.split(".");
+  if (names === undefined) return undefined;
   return nameOf(unboxed(names.reduce(member, source)) ?? "", "the impersonator's name");
 }
 
@@ -157,7 +167,7 @@ function requiredName(token: unknown): string {
   const owner = LOGIN_CLASSES.has(classOf(token)) ? member(token, "principal") : token;
   throw new UnreadableError(
     `cannot tell which field of ${shownClassOf(owner)} is the user's name; ` +
-      `add --map subject=${AUTHENTICATION}.principal.<field>`,
+      `add --map subject=${CONTEXT}.authentication.principal.<field>`,
   );
 }
 

@@ -99,6 +99,23 @@ describe("the import of a recorded Spring session", () => {
     },
   );
 
+  it.each(recordsOf("second factor: not authenticated", "switch user"))(
+    "agrees with the service if the context has another name: $scenario, $setup",
+    (record) => {
+      const fields = Object.entries(record.value).map(
+        ([name, bytes]) => [name.replace("SPRING_SECURITY_", "SHOP_"), bytes] as const,
+      );
+      const subject = "sessionAttr:SHOP_CONTEXT.authentication.principal.username";
+
+      expect(
+        verdict({ ...record, value: Object.fromEntries(fields) }, { map: { subject } }),
+      ).toEqual({
+        subject: record.subject,
+        actor: record.actor,
+      });
+    },
+  );
+
   it.each(recordsOf("custom token"))("accepts a class named by --login-class: $setup", (record) => {
     const loginClass = ["recorder.Service$SmsToken"];
 

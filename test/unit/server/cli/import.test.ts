@@ -83,6 +83,7 @@ describe("the mapping of a foreign session", () => {
 
   it("leaves out who is not logged in, and who is here already", () => {
     expect(map('{"user_id":null}')).toBe("anonymous");
+    expect(map("17", { unless: "moved" })).toBe("anonymous");
     expect(map("{}", { anonymous: true })).toMatchObject({ session: { subject: "" } });
     expect(map('{"user_id":1,"moved":true}', { unless: "moved" })).toBe("skipped");
     expect(spring({ [CONTEXT]: JAVA.notAuthenticated })).toBe("anonymous");
