@@ -107,7 +107,7 @@ export const ARROWS = {
       ...["configuration/environment", "codec", "audit", ".", "cli/probe"],
       ...["cli/import", "telemetry", "edge", "session"],
     ],
-    cli: ["base", "configuration/environment", "cli/operator"],
+    cli: ["base", "transport", "configuration/environment", "cli/operator"],
   },
   client: {
     base: [],

@@ -11,14 +11,12 @@ import { type ChannelCredentials, Client, credentials, Metadata } from "@grpc/gr
 import { service as healthService } from "grpc-health-check";
 
 import { systemClock } from "../base/clock.js";
-import { readTextFile } from "../base/text.js";
 import {
   type EnvironmentSettings,
   readEnvironment,
 } from "../configuration/environment/read-environment.js";
+import { readPemFile } from "../transport/certificate-files.js";
 import { HEALTH_DEADLINE_MS } from "./operator/deadlines.js";
-
-const PEM_BYTES_MAX = 1024 * 1024;
 
 function main([service = "", address]: readonly string[]): void {
   const check = healthService["Check"];
@@ -56,12 +54,9 @@ function security({ tls }: EnvironmentSettings): ChannelCredentials {
   if (tls === undefined) {
     return credentials.createInsecure();
   }
-  const [key, cert] = [readPem(tls.keyPath), readPem(tls.certPath)];
+  const key = readPemFile(tls.keyPath, "PRIVATE KEY");
+  const cert = readPemFile(tls.certPath, "CERTIFICATE");
   return omitIpServerName(credentials.createSsl(null, key, cert, { rejectUnauthorized: false }));
-}
-
-function readPem(path: string): Buffer {
-  return Buffer.from(readTextFile(path, PEM_BYTES_MAX));
 }
 
 main(process.argv.slice(2));

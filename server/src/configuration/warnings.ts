@@ -18,7 +18,15 @@ export function warningsOf(file: ConfigurationFile, text: string): readonly stri
 export function noticesOf(file: ConfigurationFile): readonly string[] {
   const hasEmptyCallers = "callers" in file && file.callers === undefined;
   const callers = hasEmptyCallers ? ["callers has no entries, so no caller is authenticated"] : [];
-  return [...callers, ...inheritedSettings(file)];
+  return [...callers, ...literalStars(file), ...inheritedSettings(file)];
+}
+
+function literalStars({ callers = [] }: ConfigurationFile): readonly string[] {
+  return callers.flatMap(({ tenants }, index) =>
+    tenants !== "*" && tenants.includes("*")
+      ? [`callers[${index}].tenants lists a tenant named "*"; for all tenants, write tenants: "*"`]
+      : [],
+  );
 }
 
 /** A policy with the name of a shipped one inherits from it, and not from the default policy. */

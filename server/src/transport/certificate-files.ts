@@ -229,7 +229,8 @@ function isCertificate(pem: string): boolean {
   }
 }
 
-function readPemFile(path: string, label: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
+/** Reads a PEM file in any common encoding. Throws a `CertificateError`. */
+export function readPemFile(path: string, label: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
   try {
     return Buffer.from(readPem(readSmallFile(path, PEM_BYTES_MAX), label));
   } catch (error) {

@@ -232,6 +232,13 @@ describe("config check", () => {
     expect(JSON.parse(stdout)).toMatchObject({ notices: [expect.stringContaining("min_aal: 2")] });
   });
 
+  it("points out a star in a list of tenants, which is no wildcard", async () => {
+    expect(await check(CALLERS.replace("[acm]", `["*"]`), "--strict")).toBe(0);
+    expect(JSON.parse(stdout)).toMatchObject({
+      notices: [expect.stringContaining(`tenants: "*"`)],
+    });
+  });
+
   it("says so where there is no such file", async () => {
     expect(await runOperator(["config", "check", join(folder, "missing.yaml")])).toBe(1);
     expect(stderr).toContain("missing.yaml: it ");
