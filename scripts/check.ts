@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { extname, join } from "node:path";
 import { parseArgs } from "node:util";
 
+import { API_REPORTS, writeApiReports } from "./api-report.js";
 import { BASELINE, GENERATED, generateInto } from "./contract.js";
 import { ROOT, runTool, runToolAsync, type ToolResult } from "./run-tool.js";
 
@@ -18,7 +19,8 @@ interface Step {
 const TYPES = tool("types", "tsc", "--build");
 const ESLINT = tool("eslint", "eslint", "--max-warnings=0", ".");
 const OTHERS: readonly Step[] = [
-  { name: "generated code is current", run: generatedIsCurrent },
+  { name: "generated code is current", run: () => isCurrent(GENERATED, generateInto) },
+  { name: "API reports are current", run: () => isCurrent([API_REPORTS], writeApiReports) },
   tool("buf lint", "buf", "lint"),
   { name: "buf breaking", run: breaking },
   tool("buf format", "buf", "format", "--diff", "--exit-code", "--path", "proto/coatcheck"),
@@ -85,13 +87,16 @@ function breaking(): ToolResult {
 }
 
 /** Generates into a temporary folder and compares: no git needed, and a dirty tree is fine. */
-function generatedIsCurrent(): ToolResult {
+function isCurrent(
+  paths: readonly string[],
+  generate: (root: string) => string | undefined,
+): ToolResult {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-generate-"));
   try {
-    const failure = generateInto(folder);
+    const failure = generate(folder);
     if (failure !== undefined) return { ok: false, output: failure };
-    const stale = GENERATED.flatMap((path) => differences(path, folder));
-    const advice = "These differ from what the .proto files give; npm run generate writes them";
+    const stale = paths.flatMap((path) => differences(path, folder));
+    const advice = "These files are out of date; npm run generate writes them";
     return { ok: stale.length === 0, output: [advice, ...stale].join("\n") };
   } finally {
     rmSync(folder, { recursive: true });

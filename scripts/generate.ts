@@ -1,20 +1,23 @@
 // `npm run generate` writes the generated files: from the .proto files the TypeScript in
 // proto/src/gen and the descriptors that reflection and load generators read, and from the
-// sources the tables of server/docs and of the SDK's README, and the dashboard.
+// sources the tables of server/docs and of the SDK's README, the dashboard, and the reports
+// of the public API in api/.
 // `npm run generate -- --baseline` also renews the image that `buf breaking` compares with;
 // until 1.0 that needs a line in CHANGELOG.md.
 
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 
+import { writeApiReports } from "./api-report.js";
 import { generateInto, writeBaseline } from "./contract.js";
 import { DASHBOARD_PATH, renderDashboard } from "./dashboard.js";
 
 const { values } = parseArgs({ options: { baseline: { type: "boolean" } } });
 
-const failures = [generateInto("."), ...(values.baseline === true ? [writeBaseline()] : [])].filter(
-  (failure) => failure !== undefined,
-);
+const failures = [
+  generateInto(".") ?? writeApiReports("."),
+  ...(values.baseline === true ? [writeBaseline()] : []),
+].filter((failure) => failure !== undefined);
 
 for (const failure of failures) process.stderr.write(failure);
 process.exitCode = failures.length === 0 ? 0 : 1;
