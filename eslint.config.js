@@ -287,6 +287,11 @@ export default defineConfig(
     },
   },
   {
+    // These programs were written against earlier releases.
+    files: ["test/versions/releases/*/consumer/*.ts"],
+    rules: { "@typescript-eslint/no-deprecated": "off" },
+  },
+  {
     // Vitest reads its configuration and a reporter from the default export.
     files: ["test/vitest.config.ts", "test/mutants/red-and-green.ts"],
     rules: { "import-x/no-default-export": "off" },

@@ -23,8 +23,8 @@ const SLOW = [
   ...["rpc/flood", "rpc/probe", "rpc/production", "rpc/server-name", "web/tabs", "readme"],
 ];
 
-/** Suites that need more than Node and Redis: Chromium, Python, grpcurl, proxies. */
-const EXTERNAL = ["examples/", "foreign/", "proxies/"];
+/** Suites that need more than Node and Redis: Chromium, Python, grpcurl, proxies, git history. */
+const EXTERNAL = ["examples/", "foreign/", "proxies/", "versions/"];
 
 /** The files of `npm run test:<mode>`. */
 const MODES: Readonly<Record<string, readonly string[]>> = {
@@ -33,6 +33,7 @@ const MODES: Readonly<Record<string, readonly string[]>> = {
   example: ["examples/"],
   foreign: ["foreign/"],
   proxies: ["proxies/"],
+  versions: ["versions/"],
   stores: ["contract/sequences"],
   model: ["model/"],
 };
@@ -46,6 +47,7 @@ const GLOBAL_SETUP: Readonly<Record<string, string>> = {
   fault: REDIS,
   foreign: REDIS,
   proxies: "proxies/global-setup.ts",
+  versions: "versions/support/global-setup.ts",
 };
 
 function testFiles(mode: string): string[] {

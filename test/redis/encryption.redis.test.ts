@@ -1,7 +1,6 @@
-// Encrypted attributes in a real Redis: a change of the key, and a replica from before (S-58).
+// Encrypted attributes in a real Redis: a change of the key (S-58).
 
 import { createRedisStore } from "#server/store/redis/redis-store.js";
-import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import fc from "fast-check";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
@@ -9,9 +8,8 @@ import { startChild } from "../../fixtures/child.js";
 import { type Keys, startKeyedAuthority } from "../../fixtures/keyed-authority.js";
 import { createRedisHarness, keysOf } from "../../fixtures/redis-harness.js";
 import { SEED } from "../../fixtures/seed.js";
-import { failure, SessionApi } from "../../fixtures/session-api.js";
+import type { SessionApi } from "../../fixtures/session-api.js";
 import { boundStore } from "../../fixtures/wrapped-store.js";
-import { earlierBuild } from "../support/earlier-build.js";
 import { runOperator } from "../support/operator.js";
 
 const url = inject("redisUrl");
@@ -153,53 +151,4 @@ describe("random records", () => {
     await compare();
     expect(await keyed.stored()).not.toMatch(/old-key|canary/);
   });
-});
-
-describe("a replica from before encryption", () => {
-  const earlier = earlierBuild();
-
-  it.skipIf(earlier === undefined)(
-    "neither shows nor changes an encrypted session, and revokes it",
-    async () => {
-      const { api, namespace } = await start({ ids: ["a"], write: "a" });
-      const set = new Map([["restricted", "yes"]]);
-      const [created, updated, bare] = [
-        await api.create({ attributes: set }),
-        await api.create(),
-        await api.create(),
-      ];
-      await api.update({ sessionId: updated.session?.sessionId ?? "", set });
-      const before = await api.create({ subject: "bob", attributes: set });
-      const raised = await api.rotate({
-        token: before.token,
-        trigger: RotationTrigger.LOGIN,
-        aal: 2,
-      });
-      const replica = await earlier?.startAuthority({
-        COATCHECK_REDIS_URL: url,
-        COATCHECK_NAMESPACE: namespace,
-      });
-      const old = new SessionApi(replica?.address ?? "");
-      onTestFinished(async () => {
-        old.close();
-        await replica?.child.kill("SIGKILL");
-      });
-      // It waits for Redis no longer than in production, which a busy machine may exceed.
-      const patience = { timeout: 150_000 };
-      await expect
-        .poll(() => old.validate(bare.token), patience)
-        .toMatchObject({ outcome: ValidationOutcome.VALID });
-
-      for (const { token, session } of [created, updated, raised]) {
-        const change = { sessionId: session?.sessionId ?? "", set: new Map([["cart", "7"]]) };
-        expect((await failure(old.validate(token))).code).toBe("UNAVAILABLE");
-        await failure(old.update(change));
-        expect((await api.validate(token)).session?.attributes).toEqual(set);
-        await expect
-          .poll(() => old.revoke({ target: { $case: "token", value: token } }), patience)
-          .toMatchObject({ found: true });
-        expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
-      }
-    },
-  );
 });
