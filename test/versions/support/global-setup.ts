@@ -2,7 +2,16 @@
 // resolves @coatcheck/* to them. Every other dependency is the one installed in this repository.
 
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 
 import type { TestProject } from "vitest/node";
@@ -63,6 +72,19 @@ function unpack(commit: string, root: string): void {
   for (const name of WORKSPACES) {
     compile(join(root, name, "src"), join(root, name, "dist"));
     symlinkSync(`${ROOT}${name}/node_modules`, join(root, name, "node_modules"));
+    requireDependencies(join(root, name), commit);
+  }
+}
+
+function requireDependencies(workspace: string, commit: string): void {
+  const manifest = join(workspace, "package.json");
+  const { dependencies } = JSON.parse(readFileSync(manifest, "utf8")) as {
+    dependencies: Record<string, string>;
+  };
+  for (const [name, version] of Object.entries(dependencies)) {
+    const folders = createRequire(manifest).resolve.paths(name) ?? [];
+    if (folders.some((folder) => existsSync(join(folder, name)))) continue;
+    throw new Error(`The release ${commit} needs ${name}@${version}: add it to devDependencies`);
   }
 }
 
