@@ -60,7 +60,7 @@ services:
     # become a hash table, which takes more memory.
     # AOF with its default, everysec: a power cut loses about the last two seconds, revocations
     # too. So may a killed process: while the disk is busy, Redis holds its writes back for up
-    # to two seconds. appendfsync always closes both, at a price that bench/README.md tells.
+    # to two seconds. appendfsync always closes both, at the cost shown in docs/performance.md.
     command:
       - sh
       - -c

@@ -1,4 +1,4 @@
-// `npm run bench:capacity -- [folder of results]` writes the tables of server/docs/capacity.md.
+// `npm run bench:capacity -- [folder of results]` writes the tables of docs/operations/capacity.md.
 
 import { readFileSync, writeFileSync } from "node:fs";
 
@@ -9,7 +9,7 @@ import { capacityTables } from "./capacity/tables.js";
 import { runCommand } from "./core/command.js";
 import { readResults } from "./report/results.js";
 
-const PAGE = "server/docs/capacity.md";
+const PAGE = "docs/operations/capacity.md";
 const TABLE = /(?<=<!-- measured: ([a-z]+) -->\n)[\s\S]*?(?=<!-- \/measured -->)/g;
 
 await runCommand(async () => {

@@ -4,7 +4,8 @@ import { join } from "node:path";
 import { type OriginalMembers, renderContractTypes } from "./contract-types.js";
 import { ROOT, runTool } from "./run-tool.js";
 
-const DESCRIPTORS = "proto/descriptors.binpb";
+/** The contract as a FileDescriptorSet, with its comments. */
+export const DESCRIPTORS = "proto/descriptors.binpb";
 
 /** Read and written: the generator appends new types, so this file is never deleted or edited. */
 const ORIGINAL_MEMBERS = "proto/original-members.json";

@@ -1,4 +1,5 @@
 import { LASTING } from "#client/freshness/failure-report.js";
+import { INSTRUMENTS as SDK_INSTRUMENTS } from "#client/reporting/instruments.js";
 import { formatDuration } from "#server/base/duration.js";
 import { COMMAND_DEADLINE_MS, HEALTH_DEADLINE_MS } from "#server/cli/operator/deadlines.js";
 import { createProgram } from "#server/cli/operator/program.js";
@@ -26,10 +27,12 @@ import { CONNECTION_FAILURES, type ConnectionFailure } from "@coatcheck/proto";
 import { z } from "zod";
 
 import { FIXED_LIMITS } from "./fixed-limits.js";
+import { grpcReference } from "./grpc-reference.js";
+import { code, prose, table } from "./markdown.js";
 
 /** The things that a call is weighed by, where they are not items. */
 const WEIGHED: Readonly<Record<string, string>> = {
-  pageSize: "entry of the page that is asked for",
+  pageSize: "entry of the requested page size",
   days: "day",
 };
 
@@ -49,22 +52,14 @@ export const TABLES: ReadonlyMap<string, () => string> = new Map([
   ["shedding", sheddingTable],
   ["weights", weightsTable],
   ["metrics", () => metricsTable(INSTRUMENTS)],
+  ["sdk", sdkMetricsTable],
   ["probe", () => metricsTable(Object.values(PROBE_INSTRUMENTS))],
-  ["commands", commandsTable],
+  ["commands", commandSections],
+  ["grpc", grpcReference],
   ["options", optionsTable],
   ["connections", connectionsTable],
   ["outbound", outboundTable],
 ]);
-
-function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
-  return [header, header.map(() => "---"), ...rows]
-    .map((cells) => `| ${cells.join(" | ")} |`)
-    .join("\n");
-}
-
-function code(text: string): string {
-  return `\`${text}\``;
-}
 
 function accessTable(): string {
   return table(
@@ -80,7 +75,7 @@ function accessTable(): string {
 function variablesTable(): string {
   const variables: Readonly<Record<string, VariableDefinition>> = VARIABLES;
   return table(
-    ["Variable", "Default", "Bound", "Meaning"],
+    ["Variable", "Default", "Allowed values", "Meaning"],
     Object.entries(variables).map(([name, variable]) => [
       code(name),
       variable.default === undefined ? "none" : code(variable.default),
@@ -105,7 +100,7 @@ interface KeySchema {
 function policiesTable(): string {
   const defaults = settingsOf(DEFAULT_POLICY);
   return table(
-    ["Key", "Default", "Bound", "Meaning"],
+    ["Key", "Default", "Allowed values", "Meaning"],
     keysOf(policySchema).map(([key, schema]) => [
       code(key),
       defaults.get(key) ?? "",
@@ -149,7 +144,7 @@ function settingsOf({ binding, ...others }: SessionPolicy): ReadonlyMap<string, 
 
 function keysTable(schema: z.ZodType): string {
   return table(
-    ["Key", "Bound", "Meaning"],
+    ["Key", "Allowed values", "Meaning"],
     keysOf(schema).map(([key, field]) => [code(key), boundOf(field), field.description ?? ""]),
   );
 }
@@ -172,7 +167,7 @@ function boundOf({ bound, items, minItems = 0, maxItems, ...schema }: KeySchema)
 
 function limitsTable(): string {
   return table(
-    ["Limit", "Default", "Bounds", "Counts", "Above it"],
+    ["Limit", "Default", "Range", "What is counted", "When it is exceeded"],
     LIMIT_NAMES.map((name) => {
       const { unit, meaning, ...limit } = LIMITS[name];
       const [standard = "", min = "", max = ""] = [limit.default, limit.min, limit.max].map(
@@ -203,7 +198,7 @@ function fixedLimitsTable(): string {
 
 function sheddingTable(): string {
   return table(
-    ["Refused from", "Served again below", "One caller alone", "Methods"],
+    ["Refused from", "Served again below", "Limit per caller", "Methods"],
     SHEDDING_CLASSES.map((name, index) => {
       const { from, until } = SHEDDING_SHARES[index] ?? { from: NaN, until: NaN };
       const methods = Object.entries(SHEDDING_CLASS_OF)
@@ -230,7 +225,7 @@ function weightsTable(): string {
         code(method.charAt(0).toUpperCase() + method.slice(1)),
         typeof weight === "number"
           ? String(weight)
-          : `${weight.each} for each ${WEIGHED[weight.of] ?? "item"}`,
+          : `${weight.each} per ${WEIGHED[weight.of] ?? "item"}`,
       ]),
   );
 }
@@ -239,7 +234,18 @@ function percent(share: number): string {
   return `${Math.round(share * 100)} %`;
 }
 
-function metricsTable(instruments: readonly Instrument[]): string {
+function sdkMetricsTable(): string {
+  return metricsTable(
+    SDK_INSTRUMENTS.map(({ label, ...rest }) => ({
+      ...rest,
+      labels: label === undefined ? [] : [label],
+    })),
+  );
+}
+
+function metricsTable(
+  instruments: readonly Pick<Instrument, "name" | "kind" | "unit" | "labels" | "meaning">[],
+): string {
   return table(
     ["Metric", "Kind", "Unit", "Labels", "Meaning"],
     instruments.map(({ name, kind, unit, labels, meaning }) => [
@@ -252,13 +258,23 @@ function metricsTable(instruments: readonly Instrument[]): string {
   );
 }
 
-function commandsTable(): string {
+function commandSections(): string {
+  return commandsUnder(createProgram(), "")
+    .flatMap(([line, command]) => [
+      `### ${code(line)}`,
+      prose(command.description()).replace(/^./, (first) => first.toUpperCase()) + ".",
+      ...(command.options.length === 0 ? [] : [commandOptionsTable(command)]),
+    ])
+    .join("\n\n");
+}
+
+function commandOptionsTable(command: Command): string {
+  const help = command.createHelp();
   return table(
-    ["Command", "Does", "Options"],
-    commandsUnder(createProgram(), "").map(([line, command]) => [
-      code(line),
-      command.description(),
-      command.options.map((option) => code(option.flags)).join(", "),
+    ["Option", "Meaning"],
+    command.options.map((option) => [
+      code(option.flags),
+      prose(help.optionDescription(option).replace(' (default: "")', "")),
     ]),
   );
 }
@@ -286,18 +302,18 @@ function optionsTable(): string {
 
 /** Every connection that our processes open, S-50. */
 function outboundTable(): string {
-  const wait = `tried again within ${formatDuration(RECONNECT_DELAY_MAX_MS)}, for ever`;
+  const wait = `indefinitely, at least every ${formatDuration(RECONNECT_DELAY_MAX_MS)}`;
   const connecting = formatDuration(CONNECT_TIMEOUT_MS);
   return table(
-    ["From", "To", "Connections", "Time to connect", "Time of a call", "After a failure"],
+    ["From", "To", "Connections", "Connect timeout", "Call timeout", "After a failure"],
     [
       [
         "the authority",
         "Redis, `COATCHECK_REDIS_URL`",
-        "3, and 1 once a caller waits for its replicas; in a cluster as many to each node",
+        "3, plus 1 once a caller waits for Redis replicas; in a cluster, per node",
         connecting,
         formatDuration(COMMAND_TIMEOUT_MS),
-        `the connection is ${wait}; a call never`,
+        `reconnects ${wait}; does not retry the call`,
       ],
       [
         "the authority",
@@ -305,15 +321,15 @@ function outboundTable(): string {
         "1 while it looks for the primary",
         connecting,
         formatDuration(COMMAND_TIMEOUT_MS),
-        `the next one, then all ${wait}`,
+        `tries the next Sentinel, then retries all of them ${wait}`,
       ],
       [
         "the authority",
-        "[a collector](traces.md), if named",
-        "for traces and for metrics",
-        "within the call's",
+        "[an OpenTelemetry collector](monitoring.md), if configured",
+        "for traces and metrics",
+        "part of the call timeout",
         "10s",
-        "tried again within that time, then dropped and told",
+        "retries until the timeout, then drops the data and logs that",
       ],
       [
         "`coatcheck doctor`",
@@ -321,31 +337,31 @@ function outboundTable(): string {
         "1",
         connecting,
         formatDuration(INSPECTION_TIMEOUT_MS),
-        "told",
+        "reports the error",
       ],
       [
-        "`coatcheck`, its other commands",
+        "other `coatcheck` commands",
         "the authority, `--target`",
         "1",
-        "within the call's",
+        "part of the call timeout",
         formatDuration(COMMAND_DEADLINE_MS),
-        "told",
+        "reports the error",
       ],
       [
         "`coatcheck probe`",
         "the authority, each `--target`",
-        "3 for each instance, and 1",
-        "within the call's",
+        "3 per SDK instance, plus 1",
+        "part of the call timeout",
         formatDuration(PROBE_DEADLINE_MS),
-        "told, counted, and tried again in the next round",
+        "reports and counts the error, and retries in the next round",
       ],
       [
         "the image's health check",
-        "the authority beside it",
+        "the authority in the same container",
         "1",
-        "within the call's",
+        "part of the call timeout",
         formatDuration(HEALTH_DEADLINE_MS),
-        "told",
+        "reports the error",
       ],
     ],
   );

@@ -8,9 +8,11 @@ import { ROOT } from "./run-tool.js";
 
 /** The documents with tables that the code gives. `npm run generate` writes them. */
 export const DOCUMENTS = [
-  "client/README.md",
-  ...["callers", "configuration", "operating", "metrics", "limits"].map(
-    (name) => `server/docs/${name}.md`,
+  "docs/sdk/validation.md",
+  "docs/operations/access.md",
+  "docs/operations/deploy.md",
+  ...["cli", "configuration", "grpc", "limits", "metrics"].map(
+    (name) => `docs/reference/${name}.md`,
   ),
 ];
 

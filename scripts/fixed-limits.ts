@@ -4,7 +4,7 @@ const DAY_MS = 86_400_000;
 
 /**
  * The fixed limits that users can encounter, by the file in server/src that declares them.
- * They are rendered into server/docs/limits.md, and test/constants.test.ts checks the values.
+ * They are rendered into docs/reference/limits.md, and test/constants.test.ts checks the values.
  */
 export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "rpc/rules/owner-rules.ts": [
@@ -41,7 +41,6 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "watch/tail/watch-options.ts": [
     ["Events in a watch message", 256],
     ["Events in a Sync response", 1000],
-    ["Events read from the store at once", 1000],
   ],
   "rpc/calls/revocation-waits.ts": [
     ["Wait for Redis replicas if the call has no deadline", 10_000, "ms"],

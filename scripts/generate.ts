@@ -1,7 +1,6 @@
 // `npm run generate` writes the generated files: from the .proto files the TypeScript in
 // proto/src/gen and the descriptors that reflection and load generators read, and from the
-// sources the tables of server/docs and of the SDK's README, the dashboard, and the reports
-// of the public API in api/.
+// sources the tables in docs, the dashboard, and the reports of the public API in api/.
 // `npm run generate -- --baseline` also renews the image that `buf breaking` compares with;
 // until 1.0 that needs a line in CHANGELOG.md.
 

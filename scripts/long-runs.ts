@@ -30,7 +30,7 @@ function main(names: readonly string[]): number {
   if (unknown !== undefined) {
     if (unknown !== "--help") console.error(`Unknown part "${unknown}".`);
     console.error(`Usage: npm run test:long -- [part…]\nParts: ${[...PARTS.keys()].join(", ")}`);
-    console.error('CONTRIBUTING.md describes them under "Running the tests".');
+    console.error("docs/internals/testing.md describes them.");
     return unknown === "--help" ? 0 : 2;
   }
   const seed = process.env["COATCHECK_TEST_SEED"] ?? String(randomInt(1, 2 ** 31));

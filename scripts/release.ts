@@ -1,4 +1,4 @@
-// `npm run release`: the three steps of a release, one a call. CONTRIBUTING.md has their order.
+// `npm run release`: the three steps of a release, one per call. See docs/internals/releasing.md.
 //
 //   --set-version <version>    sets the version everywhere and dates the changelog
 //   [--repository <address>]   packs into release/, with bills of materials, audit and checksums

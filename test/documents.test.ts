@@ -28,7 +28,7 @@ describe("the tables of the documents", () => {
   });
 });
 
-it("the server's documents name every environment variable and metric in its code", () => {
+it("the manual names every environment variable and metric in the server's code", () => {
   const pattern = /\bCOATCHECK_[A-Z_]*[A-Z]\b|(?<=["'`])coatcheck_[a-z0-9_]+(?=["'`])/g;
   const printer = ts.createPrinter({ removeComments: true });
   const names = filesUnder("server/src", ".ts").flatMap(
@@ -36,7 +36,7 @@ it("the server's documents name every environment variable and metric in its cod
       printer.printFile(ts.createSourceFile(path, text, ts.ScriptTarget.Latest)).match(pattern) ??
       [],
   );
-  const documents = filesUnder("server", ".md");
+  const documents = filesUnder("docs", ".md");
 
   expect(names).not.toEqual([]);
   expect(names.filter((name) => !documents.some(({ text }) => text.includes(`\`${name}`)))).toEqual(

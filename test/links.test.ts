@@ -9,8 +9,7 @@ import { filesUnder, type SourceFile } from "./support/files.js";
 const MARKDOWN = filesUnder(".", ".md");
 
 /** The documents whose paths in backticks must exist. */
-const CITING =
-  /^(?:SECURITY|CONTRIBUTING|proto\/PROTOCOL|test\/(?:FAULTS|FEATURES|TRACK-RECORD))\.md$/;
+const CITING = /^(?:SECURITY\.md|CONTRIBUTING\.md|docs\/(?:protocol|security|internals)\/)/;
 const PATH =
   /(?<=`)(?:(?:client|server|proto|test|demo|bench|scripts|fixtures|examples|contract|harness)\/[\w./-]+|\w[\w./-]*\.(?:test\.ts|txt))(?=`)/g;
 /** The directories that a cited path may be relative to. */
@@ -37,7 +36,7 @@ describe("the documents", () => {
 
   it("cite labels that are defined", () => {
     const defined = new Set(MARKDOWN.flatMap(({ text }) => text.match(DEFINITION) ?? []));
-    const cited = MARKDOWN.filter(({ path }) => path !== "CHANGELOG.md").flatMap(matchesOf(LABEL));
+    const cited = MARKDOWN.flatMap(matchesOf(LABEL));
 
     expect(cited.filter(({ match }) => !defined.has(match))).toEqual([]);
   });

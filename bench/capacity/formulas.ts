@@ -1,4 +1,4 @@
-// The formulas of server/docs/capacity.md. The page states each, and each of these assumptions.
+// The formulas of docs/operations/capacity.md. The page states each, and each of these assumptions.
 
 import type { Constants } from "./constants.js";
 

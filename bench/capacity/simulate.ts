@@ -1,5 +1,5 @@
 // A discrete-event simulation of the tree from Redis over the replicas to the services.
-// server/docs/capacity.md says what it has and what it leaves out.
+// docs/operations/capacity.md says what it has and what it leaves out.
 
 import { seededRandom } from "../../fixtures/seeded-random.js";
 

@@ -24,7 +24,7 @@ Loads: ${LOAD_NAMES.join(", ")}
   --replica HOST:PORT  run: a replica behind the target, for its counters; name each
   --shared             run: others use the authority too, so counters may rise by more
 
-A service key is read from COATCHECK_SERVICE_KEY_FILE. See bench/ghz/README.md.`;
+A service key is read from COATCHECK_SERVICE_KEY_FILE. See docs/operations/load-testing.md.`;
 
 /** The most subjects of a load: their requests are one JSON text, which ghz holds in memory. */
 const SUBJECTS_MAX = 500_000;

@@ -6,7 +6,7 @@ import express from "express";
 
 import { serve, storeUrl, variant, work } from "./serve.mjs";
 
-/* Coatcheck, set up as in client/README.md. Its store is an authority in front of the same Redis. */
+/* Coatcheck, set up as in docs/sdk/web.md. Its store is an authority in front of the same Redis. */
 
 const sessions = createSessionClient({
   target: new URL(storeUrl).host,

@@ -1,18 +1,34 @@
 import { posix } from "node:path";
 
+/** The paths that are copied from the repository's root into the root of every package. */
+export const MANUAL = ["docs", "CHANGELOG.md"];
+
+const RELATIVE_LINK = /!?\[([^[\]]+)\]\((?!\w+:|#)([^)\s]+)\)/g;
+
 /**
- * Rewrites the links of a document that lead out of its package, since they would be dead once it
- * is installed. They point into `baseUrl`; without one they become text that names the file.
+ * Rewrites a document's links so that they work in an installed package. A link to a file that the
+ * package lacks points into `baseUrl`; without one it becomes text that names the file.
  *
- * @param path The document's path from the repository's root.
+ * @param name The document's path in the package.
  */
-export function relink(text: string, path: string, baseUrl: string | undefined): string {
-  const [workspace] = path.split("/");
-  return text.replaceAll(/\[([^[\]]+)\]\((\.\.\/[^)\s]*)\)/g, (link, label: string, to: string) => {
-    const target = posix.join(posix.dirname(path), to);
-    if (target.split("/")[0] === workspace) return link;
+export function relink(
+  text: string,
+  name: string,
+  { workspace, baseUrl }: { readonly workspace: string; readonly baseUrl: string | undefined },
+): string {
+  const folder = posix.dirname(name);
+  return text.replaceAll(RELATIVE_LINK, (link, label: string, to: string) => {
+    const target = posix.join(isInManual(name) ? "" : workspace, folder, to);
+    if (isInManual(target) || target.startsWith(`${workspace}/`)) {
+      const packed = isInManual(target) ? target : posix.relative(workspace, target);
+      return link.replace(`](${to})`, `](${posix.relative(folder, packed)})`);
+    }
     return baseUrl === undefined
       ? `${label} (\`${target}\` in the repository)`
       : `[${label}](${baseUrl}/${target})`;
   });
+}
+
+function isInManual(path: string): boolean {
+  return MANUAL.includes(path.replace(/[/#].*/, ""));
 }

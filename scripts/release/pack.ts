@@ -14,7 +14,7 @@ import { basename, join } from "node:path";
 
 import { ROOT } from "../run-tool.js";
 import { run } from "./command.js";
-import { relink } from "./links.js";
+import { MANUAL, relink } from "./links.js";
 import { readManifest, type Workspace, WORKSPACES, writeJson } from "./manifests.js";
 
 const COPIED = [
@@ -41,7 +41,12 @@ export async function pack(destination: string, repository?: string): Promise<vo
         filter: (path) => !NOT_COPIED.test(basename(path)),
       });
     }
-    for (const workspace of WORKSPACES) pointToRepository(tree, workspace, repository);
+    for (const workspace of WORKSPACES) {
+      for (const name of MANUAL) {
+        cpSync(join(ROOT, name), join(tree, workspace, name), { recursive: true });
+      }
+      pointToRepository(tree, workspace, repository);
+    }
     linkDependencies(tree);
     mkdirSync(destination, { recursive: true });
     // A user's own `ignore-scripts` would turn `prepack` off, and npm would pack no code.
@@ -69,7 +74,7 @@ function pointToRepository(tree: string, workspace: Workspace, repository?: stri
   for (const name of readdirSync(join(tree, workspace), { recursive: true, encoding: "utf8" })) {
     if (!name.endsWith(".md")) continue;
     const file = join(tree, workspace, name);
-    writeFileSync(file, relink(readFileSync(file, "utf8"), `${workspace}/${name}`, baseUrl));
+    writeFileSync(file, relink(readFileSync(file, "utf8"), name, { workspace, baseUrl }));
   }
 }
 

@@ -1,5 +1,6 @@
 # Traefik on port 8080 asks the edge on 7480, for a service on 8000. Add your own address and TLS.
-# It does less than the others: a dead edge is a 500, and no answer may be cached. See README.md.
+# It does less than the others: a dead edge is a 500, and no answer may be cached.
+# See docs/operations/edge.md.
 #
 #     traefik --entrypoints.site.address=127.0.0.1:8080 --providers.file.filename=traefik.yaml
 

@@ -18,7 +18,7 @@ tests:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
               summary: A replica cannot be scraped, so the other alerts are blind to it
-              runbook: server/docs/alerts.md#coatcheckreplicadown
+              runbook: docs/operations/runbook.md#coatcheckreplicadown
 
   - name: "CoatcheckReplicaDown: a target, then none"
     interval: 1m
@@ -33,7 +33,7 @@ tests:
           - exp_labels: { severity: critical, job: coatcheck }
             exp_annotations:
               summary: A replica cannot be scraped, so the other alerts are blind to it
-              runbook: server/docs/alerts.md#coatcheckreplicadown
+              runbook: docs/operations/runbook.md#coatcheckreplicadown
 
   - name: "CoatcheckNotReady: a drain, then a lasting fault"
     interval: 1m
@@ -48,7 +48,7 @@ tests:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
               summary: A replica says that it cannot serve
-              runbook: server/docs/alerts.md#coatchecknotready
+              runbook: docs/operations/runbook.md#coatchecknotready
 
   - name: "CoatcheckStoreAway: a reconnect, then an outage"
     interval: 1m
@@ -63,7 +63,7 @@ tests:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
               summary: A replica has no connection to Redis
-              runbook: server/docs/alerts.md#coatcheckstoreaway
+              runbook: docs/operations/runbook.md#coatcheckstoreaway
 
   - name: "CoatcheckFeedOld: fresh, then one partition old"
     interval: 1m
@@ -80,7 +80,7 @@ tests:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
               summary: A replica does not hear of revocations
-              runbook: server/docs/alerts.md#coatcheckfeedold
+              runbook: docs/operations/runbook.md#coatcheckfeedold
 
   - name: "CoatcheckClientsInJeopardy: 1 of 10, then 2, beside clients that never validate"
     interval: 1m
@@ -99,7 +99,7 @@ tests:
           - exp_labels: { severity: warning, job: orders }
             exp_annotations:
               summary: More than a tenth of the clients of a service have lost their lease
-              runbook: server/docs/alerts.md#coatcheckclientsinjeopardy
+              runbook: docs/operations/runbook.md#coatcheckclientsinjeopardy
 
   - name: "CoatcheckValidationsUnavailable: 0.5 %, then 5 %"
     interval: 1m
@@ -116,7 +116,7 @@ tests:
           - exp_labels: { severity: critical, job: orders }
             exp_annotations:
               summary: A service gets no answer for more than 1 % of its validations
-              runbook: server/docs/alerts.md#coatcheckvalidationsunavailable
+              runbook: docs/operations/runbook.md#coatcheckvalidationsunavailable
 
   - name: "CoatcheckStaleAnswers: old ones, then one that a service counts"
     interval: 1m
@@ -131,7 +131,7 @@ tests:
           - exp_labels: { severity: warning, job: orders }
             exp_annotations:
               summary: Sessions were accepted outside the staleness bound
-              runbook: server/docs/alerts.md#coatcheckstaleanswers
+              runbook: docs/operations/runbook.md#coatcheckstaleanswers
 
   - name: "CoatcheckStaleAnswers: none, then one that is reported"
     interval: 1m
@@ -146,7 +146,7 @@ tests:
           - exp_labels: { severity: warning, job: coatcheck }
             exp_annotations:
               summary: Sessions were accepted outside the staleness bound
-              runbook: server/docs/alerts.md#coatcheckstaleanswers
+              runbook: docs/operations/runbook.md#coatcheckstaleanswers
 
   - name: "CoatcheckLogWindowShort: 100 s, then 10 s, beside an empty log"
     interval: 1m
@@ -167,7 +167,7 @@ tests:
           - exp_labels: { severity: warning, job: coatcheck, partition: "3" }
             exp_annotations:
               summary: The revocation log holds less than a minute of events
-              runbook: server/docs/alerts.md#coatchecklogwindowshort
+              runbook: docs/operations/runbook.md#coatchecklogwindowshort
 
   - name: "CoatcheckResets: one client, then many"
     interval: 1m
@@ -182,7 +182,7 @@ tests:
           - exp_labels: { severity: warning, job: coatcheck, reason: too-old }
             exp_annotations:
               summary: Clients could not resume and dropped their caches
-              runbook: server/docs/alerts.md#coatcheckresets
+              runbook: docs/operations/runbook.md#coatcheckresets
 
   - name: "CoatcheckPropagationShort: all reached, then one short"
     interval: 1m
@@ -199,7 +199,7 @@ tests:
           - exp_labels: { severity: warning, job: coatcheck }
             exp_annotations:
               summary: A revocation achieved less than its caller asked for
-              runbook: server/docs/alerts.md#coatcheckpropagationshort
+              runbook: docs/operations/runbook.md#coatcheckpropagationshort
 
   - name: "CoatcheckTokenReuse: logouts, then the first reuse"
     interval: 1m
@@ -216,7 +216,7 @@ tests:
           - exp_labels: { severity: warning, job: coatcheck }
             exp_annotations:
               summary: A session was ended because a retired token came back
-              runbook: server/docs/alerts.md#coatchecktokenreuse
+              runbook: docs/operations/runbook.md#coatchecktokenreuse
 
   - name: "CoatcheckReaperBehind: at the bound, then growing"
     interval: 1m
@@ -231,7 +231,7 @@ tests:
           - exp_labels: { severity: warning, job: coatcheck }
             exp_annotations:
               summary: Expired sessions have waited for the reaper for over 5 minutes
-              runbook: server/docs/alerts.md#coatcheckreaperbehind
+              runbook: docs/operations/runbook.md#coatcheckreaperbehind
 
   - name: "CoatcheckCertificateExpiring: just over a week, then just under"
     interval: 1m
@@ -246,7 +246,7 @@ tests:
           - exp_labels: { severity: warning, job: coatcheck, instance: a, certificate: server }
             exp_annotations:
               summary: A certificate in use expires within a week
-              runbook: server/docs/alerts.md#coatcheckcertificateexpiring
+              runbook: docs/operations/runbook.md#coatcheckcertificateexpiring
 
   - name: "CoatcheckRedisMemoryHigh: 80 %, then 81 %, beside a node without a limit"
     interval: 1m
@@ -267,7 +267,7 @@ tests:
           - exp_labels: { severity: critical, job: coatcheck }
             exp_annotations:
               summary: Redis uses more than 80 % of its maxmemory
-              runbook: server/docs/alerts.md#coatcheckredismemoryhigh
+              runbook: docs/operations/runbook.md#coatcheckredismemoryhigh
 
   - name: "CoatcheckRedisSlow: 0.5 %, then 5 %"
     interval: 1m
@@ -286,7 +286,7 @@ tests:
           - exp_labels: { severity: warning, job: coatcheck, instance: a }
             exp_annotations:
               summary: More than 1 % of scripts take over 100 ms
-              runbook: server/docs/alerts.md#coatcheckredisslow
+              runbook: docs/operations/runbook.md#coatcheckredisslow
 
   - name: "CoatcheckRedisErrors: one burst, then a steady rate"
     interval: 1m
@@ -303,4 +303,4 @@ tests:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
               summary: Redis keeps refusing scripts, or leaves them unanswered
-              runbook: server/docs/alerts.md#coatcheckrediserrors
+              runbook: docs/operations/runbook.md#coatcheckrediserrors

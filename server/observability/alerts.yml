@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. One job is one deployment; only the first rule knows its name.
-# alerts.test.yml has their cases, and server/docs/alerts.md says what to do.
+# alerts.test.yml has their cases, and docs/operations/runbook.md says what to do.
 
 groups:
   - name: coatcheck
@@ -10,7 +10,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A replica cannot be scraped, so the other alerts are blind to it
-          runbook: server/docs/alerts.md#coatcheckreplicadown
+          runbook: docs/operations/runbook.md#coatcheckreplicadown
 
       - alert: CoatcheckNotReady
         expr: coatcheck_ready == 0
@@ -18,7 +18,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A replica says that it cannot serve
-          runbook: server/docs/alerts.md#coatchecknotready
+          runbook: docs/operations/runbook.md#coatchecknotready
 
       - alert: CoatcheckStoreAway
         expr: coatcheck_store_connected == 0
@@ -26,7 +26,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A replica has no connection to Redis
-          runbook: server/docs/alerts.md#coatcheckstoreaway
+          runbook: docs/operations/runbook.md#coatcheckstoreaway
 
       - alert: CoatcheckFeedOld
         expr: max by (job, instance) (coatcheck_feed_age_seconds) > 1
@@ -34,7 +34,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A replica does not hear of revocations
-          runbook: server/docs/alerts.md#coatcheckfeedold
+          runbook: docs/operations/runbook.md#coatcheckfeedold
 
       - alert: CoatcheckClientsInJeopardy
         expr: >-
@@ -44,7 +44,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: More than a tenth of the clients of a service have lost their lease
-          runbook: server/docs/alerts.md#coatcheckclientsinjeopardy
+          runbook: docs/operations/runbook.md#coatcheckclientsinjeopardy
 
       - alert: CoatcheckValidationsUnavailable
         expr: >-
@@ -54,7 +54,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A service gets no answer for more than 1 % of its validations
-          runbook: server/docs/alerts.md#coatcheckvalidationsunavailable
+          runbook: docs/operations/runbook.md#coatcheckvalidationsunavailable
 
       - alert: CoatcheckStaleAnswers
         expr: >-
@@ -63,7 +63,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Sessions were accepted outside the staleness bound
-          runbook: server/docs/alerts.md#coatcheckstaleanswers
+          runbook: docs/operations/runbook.md#coatcheckstaleanswers
 
       - alert: CoatcheckLogWindowShort
         expr: >-
@@ -73,21 +73,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The revocation log holds less than a minute of events
-          runbook: server/docs/alerts.md#coatchecklogwindowshort
+          runbook: docs/operations/runbook.md#coatchecklogwindowshort
 
       - alert: CoatcheckResets
         expr: sum by (job, reason) (increase(coatcheck_resets_total[10m])) > 32
         labels: { severity: warning }
         annotations:
           summary: Clients could not resume and dropped their caches
-          runbook: server/docs/alerts.md#coatcheckresets
+          runbook: docs/operations/runbook.md#coatcheckresets
 
       - alert: CoatcheckPropagationShort
         expr: sum by (job) (increase(coatcheck_propagation_waits_total{result="short"}[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: A revocation achieved less than its caller asked for
-          runbook: server/docs/alerts.md#coatcheckpropagationshort
+          runbook: docs/operations/runbook.md#coatcheckpropagationshort
 
       - alert: CoatcheckTokenReuse
         expr: >-
@@ -95,7 +95,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A session was ended because a retired token came back
-          runbook: server/docs/alerts.md#coatchecktokenreuse
+          runbook: docs/operations/runbook.md#coatchecktokenreuse
 
       - alert: CoatcheckReaperBehind
         expr: max by (job) (coatcheck_reaper_lag_seconds) > 300
@@ -103,7 +103,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Expired sessions have waited for the reaper for over 5 minutes
-          runbook: server/docs/alerts.md#coatcheckreaperbehind
+          runbook: docs/operations/runbook.md#coatcheckreaperbehind
 
       - alert: CoatcheckCertificateExpiring
         expr: coatcheck_certificate_expiry_timestamp_seconds - time() < 7 * 86400
@@ -111,7 +111,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A certificate in use expires within a week
-          runbook: server/docs/alerts.md#coatcheckcertificateexpiring
+          runbook: docs/operations/runbook.md#coatcheckcertificateexpiring
 
       - alert: CoatcheckRedisMemoryHigh
         expr: >-
@@ -120,7 +120,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Redis uses more than 80 % of its maxmemory
-          runbook: server/docs/alerts.md#coatcheckredismemoryhigh
+          runbook: docs/operations/runbook.md#coatcheckredismemoryhigh
 
       - alert: CoatcheckRedisSlow
         expr: >-
@@ -130,7 +130,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: More than 1 % of scripts take over 100 ms
-          runbook: server/docs/alerts.md#coatcheckredisslow
+          runbook: docs/operations/runbook.md#coatcheckredisslow
 
       - alert: CoatcheckRedisErrors
         expr: >-
@@ -139,4 +139,4 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Redis keeps refusing scripts, or leaves them unanswered
-          runbook: server/docs/alerts.md#coatcheckrediserrors
+          runbook: docs/operations/runbook.md#coatcheckrediserrors

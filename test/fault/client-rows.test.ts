@@ -10,8 +10,8 @@ import { freePort } from "../../fixtures/free-port.js";
 import { createService, msUntilDropped, say, warm } from "../../fixtures/services.js";
 
 /*
- * The client's rows of FAULTS.md between healthy processes: replies that an event overtakes,
- * a stream or an authority that is not there, an event loop that stands still.
+ * The client's rows of docs/internals/faults.md between healthy processes: replies that an event
+ * overtakes, a stream or an authority that is not there, an event loop that stands still.
  */
 
 const L_MS = 2_000;

@@ -14,7 +14,7 @@ import { GarblingProxy } from "../support/garbling-proxy.js";
 /*
  * J-33: an authority whose replies are garbled. A service has to believe what can be read of them, but
  * it goes on. What was said of sessions is forgotten once the truth is told again. A place in the log
- * that never was is not: PROTOCOL.md says so among its limits.
+ * that never was is not: docs/protocol says so among its limits.
  */
 
 const L_MS = 1_000;

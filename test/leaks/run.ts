@@ -34,7 +34,7 @@ show(
   "The hunt with GRPC_TRACE=all",
   await hunt({
     requests: TRACED_REQUESTS,
-    // It traces metadata, where a token has no business: see server/docs/metrics.md.
+    // It traces metadata, where a token has no business: see docs/operations/monitoring.md.
     hasTokenInMetadata: false,
     env: { GRPC_TRACE: "all", GRPC_VERBOSITY: "DEBUG" },
   }),

@@ -1,6 +1,6 @@
 // `npm run test:observability` checks the alert rules with promtool, then holds them and the dashboard
 // against a real Prometheus that scrapes a run with faults. It needs `prometheus` and `promtool`.
-// `-- --picture server/docs/dashboard.svg` writes the panels as they were in that run.
+// `-- --picture docs/operations/dashboard.svg` writes the panels as they were in that run.
 
 import { ok } from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -51,10 +51,10 @@ async function checkFiles(): Promise<void> {
   execFileSync("promtool", ["check", "config", "prometheus.yml"], { cwd: FOLDER });
   execFileSync("promtool", ["test", "rules", "alerts.test.yml"], { cwd: FOLDER });
   const cases = read(`${FOLDER}/alerts.test.yml`);
-  const runbook = read(`${ROOT}server/docs/alerts.md`);
+  const runbook = read(`${ROOT}docs/operations/runbook.md`);
   for (const { alert } of rules) {
     ok(cases.includes(`alertname: ${alert}\n`), `${alert} has no case in alerts.test.yml`);
-    ok(runbook.includes(`\n### ${alert}\n`), `${alert} has no entry in alerts.md`);
+    ok(runbook.includes(`\n### ${alert}\n`), `${alert} has no entry in the runbook`);
   }
   print(`ok  ${rules.length} alerts pass their cases, and each has its entry in the runbook`);
   ok(read(DASHBOARD_PATH) === (await renderDashboard()), "dashboard.json is old: npm run generate");

@@ -4,17 +4,17 @@ import { join } from "node:path";
 
 import { ROOT } from "../../fixtures/child.js";
 
-const READMES = ["README.md", "client/README.md", "examples/shop/README.md"];
+const PAGES = ["docs/install.md", "examples/shop/README.md"];
 
-/** The shell lines that a README has under the comment `<!-- test: name -->`. */
+/** The shell lines that a page has under the comment `<!-- test: name -->`. */
 export function documentedLines(name: string): string {
   const marked = new RegExp(`<!-- test: ${name} -->\n\n\`\`\`sh\n([^\`]+)`);
-  const lines = marked.exec(READMES.map(read).join(""))?.[1];
-  assert(lines !== undefined, `No README has a block marked "${name}"`);
+  const lines = marked.exec(PAGES.map(read).join(""))?.[1];
+  assert(lines !== undefined, `No page has a block marked "${name}"`);
   return lines.trim();
 }
 
-/** A README's first program that imports `specifier`, with the authority's address put in. */
+/** A page's first program that imports `specifier`, with the authority's address put in. */
 export function documentedProgram(specifier: string, address: string, page = "README.md"): string {
   const program = [...read(page).matchAll(/^```[jt]s\n([\s\S]*?)^```$/gm)]
     .map(([, code = ""]) => code)

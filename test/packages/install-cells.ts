@@ -15,7 +15,7 @@ const SDK_PACKAGES_MAX = 40;
 const SHARED = ["@grpc/grpc-js", "@opentelemetry/api"];
 /** The files of a workspace that only its development needs. */
 const NOT_SHIPPED =
-  /^(?:\.|node_modules|dist|tsconfig\.json|Dockerfile|buf\.gen\.yaml|baseline\.binpb)/;
+  /^(?:\.|node_modules|dist|tsconfig\.json|Dockerfile|buf\.gen\.yaml|baseline\.binpb|original-members\.json)/;
 
 const SDK = documentedLines("install the SDK");
 const SERVER = documentedLines("install the server");
@@ -30,6 +30,7 @@ export const INSTALL_CELLS: readonly Cell[] = [
 ];
 
 async function filesAndLinks(sandbox: Sandbox): Promise<void> {
+  const manual = filesIn(join(ROOT, "docs")).map((name) => join("docs", name));
   for (const workspace of WORKSPACES) {
     const folder = join(await sandbox.service(), "node_modules/@coatcheck", workspace);
     const sources = filesIn(join(ROOT, workspace));
@@ -40,9 +41,14 @@ async function filesAndLinks(sandbox: Sandbox): Promise<void> {
           ([, link = ""]) => join(dirname(name), link),
         ),
       );
-    const missing = ["LICENSE", "README.md", ...sources, ...links].filter(
-      (name) => name.startsWith("..") || !existsSync(join(folder, name)),
-    );
+    const missing = [
+      "LICENSE",
+      "README.md",
+      "CHANGELOG.md",
+      ...manual,
+      ...sources,
+      ...links,
+    ].filter((name) => name.startsWith("..") || !existsSync(join(folder, name)));
     assert.deepEqual(missing, [], `Missing in ${workspace}: ${missing.join(", ")}`);
   }
 }

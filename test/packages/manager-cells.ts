@@ -12,7 +12,7 @@ const START_TIMEOUT_MS = 600_000;
 interface Manager {
   /** Its package, from its makers. */
   readonly tool: string;
-  /** The name of its lines in the README. */
+  /** The name of its lines in docs/install.md. */
   readonly lines: string;
   /** Environment variables that select npm's registry and keep its caches in the project. */
   readonly settings: string;

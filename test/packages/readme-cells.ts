@@ -13,7 +13,7 @@ import type { Cell } from "./cell.js";
 import { documentedLines, documentedProgram } from "./documents.js";
 import { type Sandbox, shell } from "./sandbox.js";
 
-/** The README's programs, against the installed `coatcheck` command. */
+/** The programs in the README and the manual, against the installed `coatcheck` command. */
 export const README_CELLS: readonly Cell[] = [
   { name: "README: the snippet", isCore: true, run: snippet },
   { name: "README: the snippet, on Redis", isCore: true, run: snippetOnRedis },
@@ -44,7 +44,7 @@ async function snippetOnRedis(sandbox: Sandbox): Promise<void> {
 /** `--grpc` and `/docs` read files that the package has to ship. */
 async function edge(sandbox: Sandbox): Promise<void> {
   const target = await sandbox.authority();
-  const login = documentedProgram("@coatcheck/client", target, "server/edge/README.md");
+  const login = documentedProgram("@coatcheck/client", target, "docs/operations/edge.md");
   const token = await shell("node login.mjs", await sandbox.folderWith({ "login.mjs": login }));
   const modules = `${await sandbox.service()}/node_modules`;
   const file = `${modules}/@coatcheck/server/edge/edge.yaml`;
@@ -91,9 +91,9 @@ async function express(sandbox: Sandbox): Promise<void> {
   await runExpressExample(sandbox, project);
 }
 
-/** Starts the README's Express example in a project, logs in and out. Throws at a wrong answer. */
+/** Starts the manual's Express example in a project, logs in and out. Throws at a wrong answer. */
 export async function runExpressExample(sandbox: Sandbox, project: string): Promise<void> {
-  const code = documentedProgram("express", await sandbox.authority());
+  const code = documentedProgram("express", await sandbox.authority(), "docs/sdk/web.md");
   const port = await freePort();
   const files = { "app.mjs": code.replace("listen(3000", `listen(${port}`) };
   const app = startProcess("node", [`${await sandbox.folderWith(files, project)}/app.mjs`]);

@@ -1,5 +1,5 @@
 // `npm run test:packages`: packs the three packages, installs them outside the repository and uses
-// them there. README.md beside this file has the options.
+// them there. docs/internals/testing.md has the options.
 
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, realpathSync, rmSync } from "node:fs";

@@ -42,7 +42,7 @@ export class Sandbox {
     this.#installTool = `npm install --prefix . --registry '${toolRegistry}'`;
   }
 
-  /** The folder where the README's lines look for the tarballs. */
+  /** The folder where the manual's lines look for the tarballs. */
   get tarballs(): string {
     return join(this.#folder, "coatcheck/release");
   }
@@ -72,7 +72,7 @@ export class Sandbox {
     return await this.project(`(${ALLOW_SCRIPTS}\n${install})`, installPeers());
   }
 
-  /** A README's lines, with the URL of a repository that has the working tree as its one commit. */
+  /** The manual's lines, with the URL of a repository that has the working tree as its one commit. */
   async withGitUrl(name: string): Promise<string> {
     const repository = await this.project(
       "git init --quiet",

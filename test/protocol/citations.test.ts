@@ -1,13 +1,14 @@
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "../../fixtures/child.js";
+import { filesUnder } from "../support/files.js";
 import { pageFiles } from "./page-files.js";
 import { parsePage } from "./page.js";
 
-const PROTOCOL = readFileSync(join(ROOT, "proto/PROTOCOL.md"), "utf8");
+const PROTOCOL = filesUnder("docs/protocol", ".md")
+  .map(({ text }) => text)
+  .join("\n\n");
 const DEFINITION = /^(?:- |\| )\*\*(P-\d+)\*\*/;
 
 interface Rule {
@@ -37,13 +38,15 @@ function readRules(text: string): readonly Rule[] {
   return found.map(({ label, text: rule }) => ({
     label,
     pages: [...rule.matchAll(/`([a-z-]+\/[a-z-]+\.txt)`/g)].map(([, page = ""]) => page),
-    isExcused: /No page: \S|\| none: \S/.test(rule),
+    isExcused: /No scenario: \S|\| none: \S/.test(rule),
   }));
 }
 
 describe("the rules of the protocol", () => {
-  it("are defined once each, in order and without a gap", () => {
-    const labels = rules.map(({ label }) => label);
+  it("are defined once each and without a gap", () => {
+    const labels = rules
+      .map(({ label }) => label)
+      .sort(new Intl.Collator("en", { numeric: true }).compare);
 
     expect(labels).toEqual(labels.map((_, index) => `P-${String(index + 1).padStart(2, "0")}`));
   });

@@ -1,7 +1,7 @@
 /*
  * A page is a play in text, after the datadriven tests of etcd-io/raft: a line that says what
  * happens, perhaps some lines that belong to it, `----`, and what must come of it, up to a blank
- * line. Lines that begin with `#` are for the reader. README.md of this folder has the grammar.
+ * line. Lines that begin with `#` are for the reader. docs/protocol/conformance.md has the grammar.
  */
 
 /** One thing that happens. */

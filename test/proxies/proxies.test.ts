@@ -98,7 +98,7 @@ function expectRefusal({ verdict, headers, json }: Answer, expected: string): vo
 }
 
 describe.each(ALL)("%s", (name) => {
-  // It cannot do all that the others do: the edge's README has the list.
+  // It cannot do all that the others do: docs/operations/edge.md has the list.
   const isTraefik = name === "Traefik";
   let port: number;
   beforeAll(async () => {

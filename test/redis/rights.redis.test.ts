@@ -151,7 +151,7 @@ describe("a user in Redis", () => {
   });
 
   it("has as many connections as the operator's page says", async () => {
-    const page = readFileSync(`${ROOT}server/docs/operating.md`, "utf8");
+    const page = readFileSync(`${ROOT}docs/operations/deploy.md`, "utf8");
     const [, documented] = /^\| the authority +\| Redis[^|]+\| (\d+), /m.exec(page) ?? [];
     let clients: readonly string[] = [];
 

@@ -14,7 +14,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
-const PAGE = readFileSync(`${ROOT}server/docs/operating.md`, "utf8");
+const PAGE = readFileSync(`${ROOT}docs/operations/audit.md`, "utf8");
 const MARKED = /<!-- test: audit line -->\n\n```json\n([\s\S]*?)```/;
 
 let folder: string;

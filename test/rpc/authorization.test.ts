@@ -138,8 +138,8 @@ describe("the table of methods and roles", () => {
     }
   });
 
-  it("is the one that server/docs/callers.md shows", () => {
-    const page = readFileSync(new URL("../../server/docs/callers.md", import.meta.url), "utf8");
+  it("is the one that docs/operations/access.md shows", () => {
+    const page = readFileSync(new URL("../../docs/operations/access.md", import.meta.url), "utf8");
     const shown = [...page.matchAll(/^\| `(\w+)` +\| ([a-z, ]+?) +\| `(\w+)` +\|$/gm)];
 
     const table = NAMES.map((name) => [

@@ -37,7 +37,7 @@ function createMeters(): { provider: MeterProvider; read: () => Promise<string> 
 }
 
 describe("a client's metrics", () => {
-  it("are the table, in the code, in the README and where they are collected", async () => {
+  it("are the same in the code, in the manual and when collected", async () => {
     const { provider, read } = createMeters();
     await using service = createService(authority.address, { meterProvider: provider });
     await service.create({ anonymous: true });
@@ -51,7 +51,7 @@ describe("a client's metrics", () => {
       labels: label === undefined ? [] : [label],
       meaning,
     }));
-    expect(readMetricTable("client/README.md")).toEqual(table);
+    expect(readMetricTable("SDK")).toEqual(table);
     // Only what has happened has a reason.
     const byReason = /_(fills_refused|answers_discarded|resets)_total$/;
     expect([...declared(text)].filter(([name]) => !byReason.test(name))).toEqual(

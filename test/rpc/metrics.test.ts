@@ -91,7 +91,7 @@ describe("the metrics", () => {
     expect(silent).toEqual([...REDIS_ONLY, CERTIFICATE_EXPIRY]);
   });
 
-  it("have in server/docs the same table as in the code", () => {
+  it("are the same in the manual and in the code", () => {
     const inCode: MetricRow[] = INSTRUMENTS.map(({ name, kind, unit, labels, meaning }) => ({
       name: prometheusName(name),
       kind,
@@ -100,7 +100,7 @@ describe("the metrics", () => {
       meaning,
     }));
 
-    expect(readMetricTable("server/docs/metrics.md")).toEqual(inCode);
+    expect(readMetricTable("Authority")).toEqual(inCode);
   });
 
   it("have the labels of the table and no others", async () => {

@@ -49,7 +49,7 @@ let subject = "";
 const probes: Child[] = [];
 
 beforeAll(async () => {
-  // As server/docs/operating.md has it.
+  // As docs/operations/monitoring.md has it.
   configuration = new ConfigurationOnDisk({
     policies: { probe: { idle_timeout: "5m", absolute_timeout: "5m" } },
     tenants: [{ id: TENANT, policies: ["probe"] }],

@@ -8,7 +8,8 @@ import type { Primary } from "./primary.js";
 import { L_MS, PARTITIONS } from "./terms.js";
 
 /*
- * The invariants of test/FAULTS.md, as a schedule is held to them. Each throws where it is broken.
+ * The invariants of docs/internals/invariants.md, as a schedule is held to them.
+ * Each throws if it is broken.
  */
 
 /** A session as it truly is. */

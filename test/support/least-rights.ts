@@ -14,9 +14,9 @@ export const RIGHTS: readonly string[] = readWords(/^ACL SETUSER coatcheck on >P
 export const CLUSTER_RIGHTS: readonly string[] = readWords(/ A cluster needs `(.+?)` as well\./);
 
 function readWords(shape: RegExp): readonly string[] {
-  const page = readFileSync(`${ROOT}server/docs/operating.md`, "utf8");
+  const page = readFileSync(`${ROOT}docs/operations/redis.md`, "utf8");
   const [, words] = shape.exec(page) ?? [];
-  if (words === undefined) throw new Error("Cannot find the rights in operating.md");
+  if (words === undefined) throw new Error("Cannot find the rights in docs/operations/redis.md");
   return words.split(" ");
 }
 

@@ -12,9 +12,10 @@ export interface MetricRow {
   readonly meaning: string;
 }
 
-/** The rows of the table under a document's header `Metric | Kind | Unit | Labels | Meaning`. */
-export function readMetricTable(document: string): MetricRow[] {
-  const lines = readFileSync(join(ROOT, document), "utf8").split("\n");
+/** The rows of the table in one section of the metrics reference. */
+export function readMetricTable(section: string): MetricRow[] {
+  const page = readFileSync(join(ROOT, "docs/reference/metrics.md"), "utf8");
+  const lines = (page.split(`\n## ${section}\n`)[1] ?? "").split("\n");
   const header = lines.findIndex((line) => /^\| Metric +\| Kind +\| Unit /.test(line));
   const rows = lines.slice(header + 2);
   const end = rows.findIndex((line) => !line.startsWith("|"));

@@ -51,7 +51,7 @@ export type FailureReason =
   | "too-many-calls";
 
 /**
- * The reason for which a call had no connection. The README of this library has what each
+ * The reason for which a call had no connection. docs/sdk/validation.md has what each
  * means, and what to do.
  */
 export type ConnectionFailure =

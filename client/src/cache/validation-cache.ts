@@ -8,7 +8,7 @@
  * same output. `test/unit/client/cache/promise.property.test.ts` runs two of them against
  * two replicas of the authority under thousands of hostile schedules.
  *
- * It rests on three ideas. `proto/PROTOCOL.md` has the algorithm, rule by rule.
+ * It rests on three ideas. `docs/protocol/cache.md` has the algorithm, rule by rule.
  *
  * 1. The arrival of a message proves nothing about its age. After a one-way
  * stall of two seconds, messages arrive two seconds old and look new. So nothing

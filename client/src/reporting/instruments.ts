@@ -1,7 +1,7 @@
 import type { ClientStatus } from "./client-status.js";
 
 /*
- * The list of every metric of a client. README.md has the same table for people,
+ * The list of every metric of a client. docs/reference/metrics.md is generated from it,
  * and a test compares the two with what is really collected.
  *
  * Labels come from closed sets. A session, a token, a subject or a tenant is never

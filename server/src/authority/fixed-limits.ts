@@ -1,7 +1,7 @@
 /*
  * Holds the limits of the process as a whole that are no settings. Those that are settings are in
  * configuration/limits.ts, and whatever else is bounded has its constant where it is made.
- * docs/limits.md lists those that a user can encounter.
+ * docs/reference/limits.md lists those that a user can encounter.
  */
 
 /** The size of the largest answer: a page of 500 sessions of 8 KiB each is below 5 MB. */

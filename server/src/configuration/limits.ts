@@ -3,7 +3,7 @@ import { formatDuration } from "../base/duration.js";
 /*
  * Every bound of the process that an operator may move: the `limits` section of
  * the configuration file. The schema of the file, the defaults and the table in
- * docs/limits.md are made from the one table here. A key of the file is the name in
+ * docs/reference/limits.md are made from the one table here. A key of the file is the name in
  * this table in snake_case: search for the name in camelCase.
  *
  * The limits of a caller protect callers from each other. Without a callers
@@ -229,7 +229,7 @@ const definitions = {
     max: 10_000_000,
     unit: "audit entries kept, each partition and stream",
     meaning:
-      "The oldest of who has most goes: see [how long that lasts](operating.md#how-long-entries-stay)",
+      "The oldest of who has most goes: see [how long that lasts](../operations/audit.md#retention)",
   },
   auditRetentionMs: {
     default: 30 * DAY_MS,

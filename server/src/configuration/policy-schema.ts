@@ -53,7 +53,9 @@ export const policySchema = z.strictObject({
     .describe("The time for which the record of an ended session still explains itself"),
   history_versions: whole(HISTORY_VERSIONS)
     .optional()
-    .describe("Earlier versions of the attributes that are kept, see [history](state.md#history)"),
+    .describe(
+      "Earlier versions of the attributes that are kept, see [history](../sdk/attributes.md#history)",
+    ),
   binding: z
     .strictObject({
       ip_address: z

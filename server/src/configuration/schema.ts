@@ -17,7 +17,7 @@ import { type PolicyEntry, policySchema, toPolicyOverride } from "./policy-schem
  *
  * Everything is bounded here, the number of entries too: a call is compared with
  * every service key, and a filter of tenants is kept for every watcher. The
- * descriptions are the tables of docs/configuration.md.
+ * descriptions are the tables of docs/reference/configuration.md.
  */
 
 /** Callers of one file: the services of an organisation. */
@@ -59,7 +59,7 @@ export const callerSchema = z.strictObject({
     .array(z.enum(ROLES))
     .min(1)
     .max(ROLES.length)
-    .describe("Its rights: see the [table of methods](callers.md#methods-and-roles)"),
+    .describe("Its rights: see the [table of methods](../operations/access.md#roles)"),
   tenants: z
     .union([z.literal("*"), z.array(tenantId()).min(1).max(CALLER_TENANTS_MAX)], {
       error: CALLER_TENANTS,

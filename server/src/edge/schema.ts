@@ -2,7 +2,7 @@ import { z } from "zod";
 
 import { duration, name, tenantId, whole } from "../configuration/fields.js";
 
-/* The file of an edge. `server/edge/README.md` says what each key means. */
+/* The file of an edge. `docs/operations/edge.md` says what each key means. */
 
 const DAY_MS = 86_400_000;
 const text = z.string().regex(/^.{1,1024}$/, { error: "a text of 1 to 1024 characters" });

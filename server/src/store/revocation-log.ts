@@ -10,7 +10,7 @@ import type { IncidentMode } from "./incident.js";
  * - `history-forked`: the position lies on a history that was lost.
  * - `behind`: the position is ahead of this log; nothing can be said.
  *
- * proto/PROTOCOL.md has the table of verdicts.
+ * docs/protocol/log.md has the table of verdicts.
  */
 export type ResumeVerdict = "continue" | "too-old" | "history-forked" | "behind";
 

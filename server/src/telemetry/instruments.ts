@@ -3,7 +3,7 @@ import { idleBuckets } from "./session-ages.js";
 
 /*
  * Lists every metric of the authority.
- * server/docs/metrics.md has the same table for people, and a test compares the two with what a
+ * docs/reference/metrics.md has the same table for people, and a test compares the two with what a
  * scrape really shows.
  *
  * A label takes its values from a set that the contract or this code closes:

@@ -60,7 +60,7 @@ interface Scope {
   bytes: number;
   /**
    * Those that wait for their peers, in the order of `sinceMs`: the first has waited longest. No
-   * Set: with one, far more of each call outlives a young collection (bench/profiles/validation.md).
+   * Set: with one, far more of each call outlives a young collection (docs/internals/decisions.md).
    */
   readonly holdings: Yallist<Holding>;
 }

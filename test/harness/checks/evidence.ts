@@ -25,8 +25,8 @@ export interface Evidence {
    */
   readonly mayBeLost: (answeredMs: number) => boolean;
   /**
-   * Returns how much longer than promised for one Redis a token may be accepted, in ms: README, "What
-   * is guaranteed", has the bound for each way in which Redis is set up. It is 0 for every end that
+   * Returns how much longer than promised for one Redis a token may be accepted, in ms.
+   * docs/guarantees.md has the bound for each way in which Redis is set up. It is 0 for every end that
    * the fault cannot have lost, and for every other one again once all was well.
    */
   readonly graceMs: (accept: LateAccept) => number;

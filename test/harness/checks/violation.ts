@@ -1,6 +1,6 @@
 /** A promise that a history breaks. */
 export interface Violation {
-  /** The label of the promise in test/FAULTS.md, or of the rule in proto/PROTOCOL.md. */
+  /** The label of the promise in docs/internals/invariants.md, or of the rule in docs/protocol. */
   readonly label: string;
   readonly atMs: number;
   readonly sentence: string;

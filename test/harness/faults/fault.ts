@@ -24,7 +24,7 @@ export interface Begun {
 /** A way in which the world goes wrong. */
 export interface Fault {
   readonly name: string;
-  /** Its rows in test/FAULTS.md. */
+  /** Its rows in docs/internals/faults.md. */
   readonly rows: string;
   /** The time for which it lasts, in ms. @default 2 L */
   readonly lastsMs?: number;

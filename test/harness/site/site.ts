@@ -19,7 +19,7 @@ export const MAX_LAG_MS = 3_000;
 const AUTHORITIES = ["authority-a", "authority-b"] as const;
 const SERVICES = ["service-a", "service-b", "service-c"] as const;
 
-/** As operating.md has it for a primary with two replicas. */
+/** As docs/operations/redis.md has it for a primary with two replicas. */
 const REDIS_CONFIG = {
   appendonly: "yes",
   "min-replicas-to-write": "1",

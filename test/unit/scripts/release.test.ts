@@ -130,12 +130,30 @@ describe("publishing", () => {
 });
 
 describe("a link in a packed document", () => {
+  const workspace = "server";
+
+  it.each([
+    ["README.md", "edge/nginx.conf", "edge/nginx.conf"],
+    ["README.md", "../docs/install.md#jest", "docs/install.md#jest"],
+    ["docs/sdk/web.md", "../install.md", "../install.md"],
+    ["docs/sdk/web.md", "#cookies", "#cookies"],
+    ["docs/sdk/web.md", "https://example.org/a", "https://example.org/a"],
+    ["docs/sdk/web.md", "../../CHANGELOG.md", "../../CHANGELOG.md"],
+    ["docs/sdk/web.md", "../../server/edge/nginx.conf", "../../edge/nginx.conf"],
+    ["CHANGELOG.md", "docs/install.md", "docs/install.md"],
+  ])("in %s to %s leads to the package's own copy", (name, link, changed) => {
+    const baseUrl = "https://example.com";
+
+    expect(relink(`[in](${link})`, name, { workspace, baseUrl })).toBe(`[in](${changed})`);
+  });
+
   it.each([
     ["https://example.com", "[out](https://example.com/README.md#top)"],
     [undefined, "out (`README.md#top` in the repository)"],
-  ])("changes only where it leaves the package, with the base %s", (baseUrl, changed) => {
-    const text = "[in](../README.md) [out](../../README.md#top)";
+  ])("names the repository if the file is not packed, with the base %s", (baseUrl, changed) => {
+    const target = { workspace, baseUrl };
 
-    expect(relink(text, "server/docs/a.md", baseUrl)).toBe(`[in](../README.md) ${changed}`);
+    expect(relink("[out](../README.md#top)", "README.md", target)).toBe(changed);
+    expect(relink("![out](../../README.md#top)", "docs/sdk/web.md", target)).toBe(changed);
   });
 });

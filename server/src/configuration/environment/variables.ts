@@ -58,12 +58,12 @@ export const VARIABLES = {
   COATCHECK_ARCHIVE_FILE: {
     bound: "the path of a file",
     meaning:
-      "The [archive](analytics.md#the-archive) of ended sessions, as JSON lines. Without it: none",
+      "The [archive](../operations/audit.md#archive-ended-sessions) of ended sessions, as JSON lines. Without it: none",
   },
   COATCHECK_AUDIT_FILE: {
     bound: "the path of a file",
     meaning:
-      "A second place for the audit trail, as [JSON lines](operating.md#a-second-place). Without it: none",
+      "A second place for the audit trail, as [JSON lines](../operations/audit.md#export-the-trail-to-a-file). Without it: none",
   },
   COATCHECK_LOG_LEVEL: {
     default: "info",

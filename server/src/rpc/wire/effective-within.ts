@@ -14,7 +14,7 @@ import { millisToDuration } from "../../codec/convert.js";
  * that is cut off with it. Until it stops, that replica hears of nothing and grants leases.
  */
 
-/** The greatest clock-rate error of either side (ρ in proto/PROTOCOL.md). */
+/** The greatest clock-rate error of either side (ρ in docs/protocol/leases.md). */
 const CLOCK_RATE_ERROR = 0.0005;
 
 /** Returns the time after which no cache accepts what was revoked, in whole ms, rounded up. */

@@ -19,7 +19,7 @@ import {
   warm,
 } from "../support/fixtures.js";
 
-// The lines of the algorithm in proto/PROTOCOL.md on an answer of the authority: when it is used,
+// The lines of the algorithm in docs/protocol on an answer of the authority: when it is used,
 // when it is kept, and what overtakes it. `promise.test.ts` says where the others are.
 
 describe("an answer of the authority", () => {

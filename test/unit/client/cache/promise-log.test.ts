@@ -19,7 +19,7 @@ import {
   warm,
 } from "../support/fixtures.js";
 
-// The lines of the algorithm in proto/PROTOCOL.md on the revocation log: how it is followed, and which
+// The lines of the algorithm in docs/protocol on the revocation log: how it is followed, and which
 // sessions an event ends. `promise.test.ts` says where the others are.
 
 const TENANT_TARGET = { kind: "tenant", clientId: "", createdBeforeMs: undefined } as const;

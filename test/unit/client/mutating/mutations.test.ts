@@ -144,7 +144,7 @@ describe("own mutations", () => {
     await client.revoke({ token: TOKEN });
 
     const [first = 0, second = 0, committed = 0] = transport.revokeDeadlines;
-    // Redis as operating.md has it: L, and 5 s in which a replaced primary may answer.
+    // Redis as docs/operations/redis.md has it: L, and 5 s in which a replaced primary may answer.
     expect(first).toBeGreaterThan(L_MS + 5_000);
     expect(second).toBeGreaterThan(40_000);
     expect(committed).toBe(1_000);

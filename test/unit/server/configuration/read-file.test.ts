@@ -69,8 +69,8 @@ describe("a configuration file", () => {
     ]);
   });
 
-  it("is what server/docs/configuration.md shows", () => {
-    const place = new URL("../../../../server/docs/configuration.md", import.meta.url);
+  it("is what docs/reference/configuration.md shows", () => {
+    const place = new URL("../../../../docs/reference/configuration.md", import.meta.url);
     const [, example = ""] = /```yaml\n([\s\S]*?)```/.exec(readFileSync(place, "utf8")) ?? [];
 
     const { policies, callers } = parseConfigurationFile(example.replace("sha256:…", HASH));

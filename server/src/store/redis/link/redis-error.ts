@@ -10,7 +10,7 @@ import { StoreFullError, StoreUnavailableError } from "../../store-error.js";
  * The error also tells if the effect may have happened. Redis checks a script's flags
  * before it starts it, so a refusal of the whole script applied nothing; and nothing
  * was applied where the connection was not ready. A script that a moving slot stops on its way
- * has read and not written (server/lua/README.md, Rules). After a timeout or a broken
+ * has read and not written (docs/internals/storage.md). After a timeout or a broken
  * connection nobody knows, and the error says so.
  */
 
