@@ -57,7 +57,7 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
       await current.child.kill();
     });
     const atOlder = connect(currentSdk, older.address);
-    const atCurrent = connect(release.loadSdk(), current.address);
+    const atCurrent = connect(await release.loadSdk(), current.address);
 
     await doAll(atOlder, atCurrent);
     await doAll(atCurrent, atOlder);

@@ -1,4 +1,3 @@
-import { createRequire } from "node:module";
 import { join } from "node:path";
 
 import type * as Sdk from "@coatcheck/client";
@@ -8,9 +7,6 @@ import { inject } from "vitest";
 import { ROOT, startProcess, type Child } from "../../../fixtures/child.js";
 import { freePort } from "../../../fixtures/free-port.js";
 import type { Replica } from "../../../fixtures/replica.js";
-
-// Vitest would transform every module that import() loads.
-const load = createRequire(import.meta.url);
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -30,13 +26,13 @@ export class Build {
   }
 
   /** Typed as the current package; a release has only a part of it. */
-  loadSdk(): typeof Sdk {
-    return load(join(this.root, "client/dist/index.js")) as typeof Sdk;
+  async loadSdk(): Promise<typeof Sdk> {
+    return (await import(join(this.root, "client/dist/index.js"))) as typeof Sdk;
   }
 
   /** Typed as the current package; a release has only a part of it. */
-  loadProto(): typeof Proto {
-    return load(join(this.root, "proto/dist/index.js")) as typeof Proto;
+  async loadProto(): Promise<typeof Proto> {
+    return (await import(join(this.root, "proto/dist/index.js"))) as typeof Proto;
   }
 
   /** Starts `coatcheck`. */

@@ -101,7 +101,7 @@ export async function deploy(release: Build, fixture: Fixture) {
     const security = credentials.createSsl(ca.cert, key, cert);
     const metadata = bearer(serviceKey);
     const health = new HealthClient(address, security);
-    const { call, close } = connect(release.loadProto(), { address, security, metadata });
+    const { call, close } = connect(await release.loadProto(), { address, security, metadata });
     const start: Instance["start"] = (args, input) =>
       build.start(args, { ...environment, COATCHECK_TARGET: address }, input);
     try {
