@@ -65,7 +65,7 @@ function compiled(
         "tsconfig.json": JSON.stringify({ compilerOptions }),
         "app.ts": program({ entries: ALL_ENTRIES }) + TYPE_CHECKS,
         // Compiled only: the adapter has to add its types to those of Express.
-        "web.ts": documentedProgram("express", "unused"),
+        "web.ts": documentedProgram("express", "unused", "docs/sdk/web.md"),
       };
       const folder = await sandbox.folderWith(files, await sandbox[project]());
       const tsc = await sandbox.tool(`typescript@${VERSIONS[line]}`);
