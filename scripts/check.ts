@@ -1,5 +1,5 @@
-// `npm run check`: everything static, one line per step. A failing step prints what its tool
-// said and the others still run, so that one run shows everything there is to fix.
+// `npm run check` runs all static checks and prints one line per step. A failing step prints its
+// tool's output and the others still run, so that one run shows everything there is to fix.
 // `npm run check -- --report <file>` also writes {"passed": n, "failed": n, "failures": [step…]} for CI.
 
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -10,6 +10,7 @@ import { parseArgs } from "node:util";
 import { API_REPORTS, writeApiReports } from "./api-report.js";
 import { BASELINE, GENERATED, generateInto } from "./contract.js";
 import { ROOT, runTool, runToolAsync, type ToolResult } from "./run-tool.js";
+import { SDK_REFERENCE, writeSdkReference } from "./sdk-reference.js";
 
 interface Step {
   readonly name: string;
@@ -21,6 +22,7 @@ const ESLINT = tool("eslint", "eslint", "--max-warnings=0", ".");
 const OTHERS: readonly Step[] = [
   { name: "generated code is current", run: () => isCurrent(GENERATED, generateInto) },
   { name: "API reports are current", run: () => isCurrent([API_REPORTS], writeApiReports) },
+  { name: "SDK reference is current", run: () => isCurrent([SDK_REFERENCE], writeSdkReference) },
   tool("buf lint", "buf", "lint"),
   { name: "buf breaking", run: breaking },
   tool("buf format", "buf", "format", "--diff", "--exit-code", "--path", "proto/coatcheck"),
@@ -87,13 +89,13 @@ function breaking(): ToolResult {
 }
 
 /** Generates into a temporary folder and compares: no git needed, and a dirty tree is fine. */
-function isCurrent(
+async function isCurrent(
   paths: readonly string[],
-  generate: (root: string) => string | undefined,
-): ToolResult {
+  generate: (root: string) => string | undefined | Promise<string | undefined>,
+): Promise<ToolResult> {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-generate-"));
   try {
-    const failure = generate(folder);
+    const failure = await generate(folder);
     if (failure !== undefined) return { ok: false, output: failure };
     const stale = paths.flatMap((path) => differences(path, folder));
     const advice = "These files are out of date; npm run generate writes them";

@@ -61,16 +61,22 @@ function resolves(from: string, link: string): boolean {
   if (!existsSync(join(ROOT, target))) return false;
   if (anchor === undefined || !target.endsWith(".md")) return true;
   const document = MARKDOWN.find(({ path }) => path === target);
-  return document === undefined || headingsOf(document.text).includes(anchor);
+  return document === undefined || anchorsOf(document.text).includes(anchor);
 }
 
-/** The anchors that GitHub makes of a document's headings. */
-function headingsOf(text: string): string[] {
-  return [...text.matchAll(/^#{1,6} +(.+)$/gm)].map(([, heading]) =>
+/** The explicit anchors of a document, and those that GitHub derives from its headings. */
+function anchorsOf(text: string): string[] {
+  const explicit = [...text.matchAll(/<a id="([^"]+)">/g)].map(([, id]) => String(id));
+  const headings = [...text.matchAll(/^#{1,6} +(.+)$/gm)].map(([, heading]) =>
     String(heading)
       .trim()
       .toLowerCase()
       .replaceAll(/[^\p{L}\p{N}\s_-]/gu, "")
       .replaceAll(/\s/g, "-"),
   );
+  const numbered = headings.map((slug, at) => {
+    const earlier = headings.slice(0, at).filter((other) => other === slug).length;
+    return earlier === 0 ? slug : `${slug}-${earlier}`;
+  });
+  return [...explicit, ...numbered];
 }
