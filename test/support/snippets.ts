@@ -9,14 +9,14 @@ import type { SourceFile } from "./files.js";
 
 /** A program that a document tells its reader to paste. */
 export interface Snippet {
-  /** The place of the snippet, as `path:line`. */
+  /** The location of the snippet, as `path:line`. */
   readonly place: string;
   readonly code: string;
 }
 
 const MARKED = /^<!-- test: readme -->\n\n?```ts\n([\s\S]*?)^```$/gm;
 
-/** The TypeScript blocks of a document that say they run as they stand. */
+/** The TypeScript blocks of a document that are marked as complete programs. */
 export function snippetsOf({ path, text }: SourceFile): Snippet[] {
   return [...text.matchAll(MARKED)].map(({ 0: block, 1: code = "", index }) => {
     const line = text.slice(0, index + block.indexOf("```")).split("\n").length;
@@ -44,13 +44,19 @@ export class SnippetPackage implements Disposable {
     });
   }
 
-  /** Lists what the compiler says of each snippet, with the strictness of our own sources. */
+  /** Returns each snippet's compiler errors, under the options of our own sources. */
   typeErrors(): string[][] {
     const config = ts.readConfigFile(join(ROOT, "tsconfig.json"), (path) => ts.sys.readFile(path));
     const { compilerOptions } = config.config as { compilerOptions: Record<string, unknown> };
     const { options, errors } = ts.convertCompilerOptionsFromJson(
-      // A snippet may name what the prose around it goes on with.
-      { ...compilerOptions, composite: false, noEmit: true, noUnusedLocals: false },
+      {
+        ...compilerOptions,
+        composite: false,
+        noEmit: true,
+        // A snippet may declare a name that only the text around it uses.
+        noUnusedLocals: false,
+        noUnusedParameters: false,
+      },
       this.#folder,
     );
     if (errors.length > 0) throw new Error(errors.map(messageOf).join("\n"));
