@@ -246,7 +246,9 @@ describe("the verifier (S-63)", () => {
     { audience: undefined },
     { issuer: undefined },
     { jwksUrl: "http://edge.internal/keys" },
-  ])("is not made with %o", (options) => {
-    expect(() => verifierOf({ url: ISSUER }, options as never)).toThrow("Cannot use");
+  ])("rejects the invalid option %o", (options) => {
+    expect(() => verifierOf({ url: ISSUER }, options as never)).toThrow(
+      `Invalid ${Object.keys(options).join()}: expected`,
+    );
   });
 });

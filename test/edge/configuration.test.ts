@@ -21,8 +21,8 @@ describe("the file of an edge", () => {
     [{ assertions: { issuer: ISSUER, key_files: ["a.pem", "a.pem"] } }, "the keys must differ"],
     [{ express_session: { secret_files: ["empty"] } }, "secret_files[0]: it is empty"],
     [{ cookie: { name: "session" } }, "begins with __Host-"],
-    [{ csrf: { trusted_origins: ["shop.example/"] } }, "origins in lower case"],
-  ])("is refused with its mistake: %j", async ([keys, told]) => {
+    [{ csrf: { trusted_origins: ["shop.example/"] } }, "expected lower-case origins"],
+  ])("is rejected with a message that names the mistake: %j", async ([keys, told]) => {
     await expect(startWorld(keys)).rejects.toThrow(told);
   });
 

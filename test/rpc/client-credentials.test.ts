@@ -91,7 +91,7 @@ describe("a service key of the SDK", () => {
   });
 
   it.each(["", "short", `${"k".repeat(43)}\nk`, "k".repeat(129), `${"k".repeat(42)}é`])(
-    "%j is refused without being shown",
+    "%j is rejected with its size but not its content",
     (serviceKey) => {
       let message = "";
       try {
@@ -100,8 +100,13 @@ describe("a service key of the SDK", () => {
         message = error instanceof TypeError ? error.message : "another error";
       }
 
+      const found =
+        serviceKey === ""
+          ? "an empty string"
+          : `a string of ${Buffer.byteLength(serviceKey)} bytes`;
       expect(message).toBe(
-        "Cannot use serviceKey: it takes 43 to 128 printable ASCII characters, or a function that returns them",
+        "Invalid serviceKey: expected 43 to 128 printable ASCII characters without spaces, " +
+          `or a synchronous function that returns them; received ${found}`,
       );
     },
   );

@@ -26,6 +26,10 @@ import { eventually } from "../../fixtures/eventually.js";
 import { freePort, listeningPort } from "../../fixtures/free-port.js";
 import { createService } from "../../fixtures/services.js";
 
+const FAILING =
+  "cannot receive revocations from the authority; retrying. Cached sessions are " +
+  "revalidated if no Sync succeeds within the staleness bound";
+
 /*
  * Each way to get an address, a port or a certificate wrong, for real: the SDK says which it
  * is. The sentences that it reads are those of grpc-js, Node and OpenSSL, so that this file is
@@ -280,20 +284,17 @@ describe("a client with", () => {
     });
   });
 
-  it("a right address before its authority starts is ready once it has, and says both", async () => {
+  it("a client that starts before its authority logs the failure, then becomes ready and logs the recovery", async () => {
     const port = await freePort();
     const { client, lines } = connect(`127.0.0.1:${String(port)}`);
     const ready = client.ready();
     await eventually(() => client.status().counters.syncFailures >= 6);
     await started(createAuthority({ listen: { host: "127.0.0.1", port } }));
     await ready;
-    await eventually(() => lines.at(-1)?.[0] === "revocations arrive again");
+    await eventually(() => lines.at(-1)?.[0] === "receiving revocations from the authority again");
 
     const why = expect.stringMatching(/nothing listens/) as string;
-    expect(lines).toContainEqual([
-      "revocations do not arrive",
-      { cause: "connection-refused", why },
-    ]);
+    expect(lines).toContainEqual([FAILING, { cause: "connection-refused", why }]);
     expect(client.status().lastFailure?.ageMs).toBeGreaterThan(0);
   });
 });
@@ -327,7 +328,7 @@ describe("a caller", () => {
 
     expect(await refusal(client.ready())).toMatchObject({ reason, applied: "no" });
     expect(client.status().lastFailure).toMatchObject({ cause: reason });
-    expect(lines).toContainEqual(["revocations do not arrive", { cause: reason }]);
+    expect(lines).toContainEqual([FAILING, { cause: reason }]);
     expect(JSON.stringify([lines, client.status()])).not.toContain(serviceKey);
   });
 });

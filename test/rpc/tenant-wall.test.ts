@@ -115,9 +115,9 @@ describe("a page where users end their own sessions", () => {
     const missing = [{ subject: undefined }, { subject: null }, { subject: "" }] as never[];
 
     for (const nobody of missing) {
-      await expect(acme.get(sessionId, nobody)).rejects.toThrow(/^Cannot use subject/);
-      await expect(acme.update(sessionId, nobody)).rejects.toThrow(/^Cannot use subject/);
-      await expect(acme.revoke({ sessionId }, nobody)).rejects.toThrow(/^Cannot use subject/);
+      await expect(acme.get(sessionId, nobody)).rejects.toThrow(/^Invalid subject: /);
+      await expect(acme.update(sessionId, nobody)).rejects.toThrow(/^Invalid subject: /);
+      await expect(acme.revoke({ sessionId }, nobody)).rejects.toThrow(/^Invalid subject: /);
     }
     expect((await acme.validate(token)).kind).toBe("valid");
   });

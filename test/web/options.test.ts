@@ -18,16 +18,18 @@ describe("an adapter", () => {
     ["rotation.everyMs", { rotation: {} }],
     ["rotation.everyMs", { rotation: { everyMs: 900 } }],
     ["imported.idOf", { imported: { name: "sid" } }],
-  ])("is not made with a weak or wrong %s (S-48)", ([option, options]) => {
+  ])("rejects a weak or invalid %s (S-48)", ([option, options]) => {
     expect(() => coatcheck(connect("127.0.0.1:1"), options as never)).toThrow(
-      `Cannot use ${option}:`,
+      new RegExp(`^(Invalid ${option}: expected|Unknown option "${option}")`),
     );
   });
 
   it.for([{ minAAL: 2 }, { minAal: undefined }, { audienceClientIds: [] }])(
-    "takes no rule that would check nothing: %o",
+    "rejects a rule that would check nothing: %o",
     (rule) => {
-      expect(() => coatcheck(connect("127.0.0.1:1")).require(rule as never)).toThrow("Cannot use");
+      expect(() => coatcheck(connect("127.0.0.1:1")).require(rule as never)).toThrow(
+        /^(Unknown option "minAAL"|Invalid (minAal|audienceClientIds): expected)/,
+      );
     },
   );
 });
@@ -48,7 +50,9 @@ describe("a cookie", () => {
     expect(cookies.clear()).toBe(
       "__Host-Http-id=; Max-Age=0; Path=/; HttpOnly; Secure; SameSite=Strict",
     );
-    expect(() => cookies.set("a".repeat(5_000), session)).toThrow("Cannot use token");
+    expect(() => cookies.set("a".repeat(5_000), session)).toThrow(
+      /^Invalid token: .*; received a string of 5000 bytes$/,
+    );
   });
 
   it.for([

@@ -42,7 +42,11 @@ it("warns once of a service that may not rotate or exchange, though it has no lo
   }
 
   expect(warn.mock.calls).toEqual([
-    ["Coatcheck: a periodic rotation failed, because this service lacks the role issuer"],
-    ["Coatcheck: an exchange failed, because this service lacks the role issuer"],
+    [
+      'Coatcheck: could not rotate a session token on schedule, because the authority denied permission. Give this service the "issuer" role',
+    ],
+    [
+      'Coatcheck: could not exchange an imported session\'s cookie for a token, because the authority denied permission. Give this service the "issuer" role',
+    ],
   ]);
 });

@@ -250,8 +250,10 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     let late: RequestSession | undefined;
     await browser.post((c) => (late = c));
 
-    await expect(late?.rotate({ trigger: "privilege-change" })).rejects.toThrow("has begun");
-    await expect(late?.login({ subject: "bob" })).rejects.toThrow("has begun. Await");
+    await expect(late?.rotate({ trigger: "privilege-change" })).rejects.toThrow(
+      "headers were already sent",
+    );
+    await expect(late?.login({ subject: "bob" })).rejects.toThrow("already sent. Await");
 
     expect((await browser.get("user")).is).toBe("200 ada");
   });

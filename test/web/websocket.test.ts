@@ -59,5 +59,7 @@ it("answers a handshake for an unknown tenant, where a rejection would end the p
   onTestFinished(close);
 
   await expect(once(new WebSocket(`ws://127.0.0.1:${port}`), "open")).rejects.toThrow("500");
-  expect(warnings).toEqual(["a handshake failed before its handler"]);
+  expect(warnings).toEqual([
+    "the session check of a WebSocket handshake threw an error; responded with 500",
+  ]);
 });

@@ -113,7 +113,10 @@ function remoteKeys({
 }: VerifierOptions): JWTVerifyGetKey {
   const isSafe = /^https:|^http:\/\/(?:localhost|127\.0\.0\.1|\[::1\])(?::\d+)?\//.test(jwksUrl);
   if (!isSafe || !URL.canParse(jwksUrl)) {
-    throw new InvalidArgumentError("jwksUrl", "a URL with https, or with http on loopback");
+    throw new InvalidArgumentError(
+      "jwksUrl",
+      "an https URL, or an http URL on localhost, 127.0.0.1 or [::1]",
+    );
   }
   let failedAtMs = -Infinity;
   const keys = createRemoteJWKSet(new URL(jwksUrl), {

@@ -8,7 +8,7 @@ import {
 } from "@grpc/grpc-js";
 
 import { errorClassOf } from "../base/errors.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
+import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { SessionClient } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import type { GateRequest } from "../web/gate-parts.js";
@@ -46,7 +46,11 @@ const admitted = new WeakMap<Metadata, RequestSession>();
 export function coatcheckOf(call: { readonly metadata: Metadata }): RequestSession {
   const found = admitted.get(call.metadata);
   if (found === undefined)
-    throw new InvalidArgumentError("call", "a call that the interceptor let in");
+    throw argumentError(
+      "call",
+      "This gRPC call has no Coatcheck session. Install the coatcheck() interceptor, " +
+        "and check that no later interceptor replaces the call's metadata",
+    );
   return found;
 }
 
@@ -104,7 +108,10 @@ export function coatcheck(
     function fail(error: unknown): void {
       intercepted.sendStatus(toStatus(error));
       if (error instanceof SessionRefusal) return;
-      options.logger?.warn("a call failed before its handler", { error: errorClassOf(error) });
+      options.logger?.warn(
+        "the session check of a gRPC call threw an error; the call failed with INTERNAL",
+        { error: errorClassOf(error) },
+      );
     }
 
     const intercepted: ServerInterceptingCall = new ServerInterceptingCall(call, {
@@ -145,7 +152,10 @@ function readRules(rules: Required<GrpcOptions>["rules"]): Map<string, Rule | un
   for (const [path, rule] of Object.entries(rules)) {
     // A rule under a name that no method has would protect nothing.
     if (!/^\/[\w.]+\/\w+$/.test(path))
-      throw new InvalidArgumentError("rules", "paths such as /shop.v1.Orders/List");
+      throw new InvalidArgumentError(
+        "rules",
+        "every key to be a full method path, such as /shop.v1.Orders/List",
+      );
     ruleOf.set(path, rule === "optional" ? undefined : readRule(rule));
   }
   return ruleOf;

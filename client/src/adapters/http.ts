@@ -58,7 +58,10 @@ export function coatcheck(
         // No framework catches here, and a stranger's `Host` can make `tenantId` fail.
         refuseHandshake(socket, 500, {});
         const error = errorClassOf(thrown);
-        options?.logger?.warn("a handshake failed before its handler", { error });
+        options?.logger?.warn(
+          "the session check of a WebSocket handshake threw an error; responded with 500",
+          { error },
+        );
       }
       return undefined;
     },

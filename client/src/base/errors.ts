@@ -122,7 +122,7 @@ export function toSessionAuthorityError(thrown: unknown): SessionAuthorityError 
   return new SessionAuthorityError({
     reason: "internal",
     applied: "unknown",
-    message: `The call failed unexpectedly: ${thrown instanceof Error ? thrown.message : "no error was given"}`,
+    message: `The call failed unexpectedly: ${thrown instanceof Error ? thrown.message : "the thrown value is not an Error"}`,
     cause: thrown,
   });
 }
@@ -145,6 +145,6 @@ export function unusableReply(what: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "unusable-reply",
     applied: "unknown",
-    message: `Cannot use what the authority answered: ${what}`,
+    message: `Invalid response from the authority: ${what}`,
   });
 }

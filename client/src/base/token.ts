@@ -1,7 +1,7 @@
 import * as crypto from "node:crypto";
 import { crc32 } from "node:zlib";
 
-import { InvalidArgumentError } from "./invalid-argument.js";
+import { wrongValue } from "./invalid-argument.js";
 
 const PREFIX = "cc1_";
 const RECOVERY_PREFIX = "ccr1_";
@@ -33,7 +33,7 @@ export class Token {
 
   /** Throws `InvalidArgumentError` for what is no text. */
   constructor(secret: string) {
-    if (typeof secret !== "string") throw new InvalidArgumentError("secret", "a text");
+    if (typeof secret !== "string") throw wrongValue("secret", "a string", secret);
     this.#secret = secret;
   }
 

@@ -136,6 +136,7 @@ export class Batcher {
 
 /** The failure of a request whose deadline passed in its lane, behind a blocked event loop. */
 function neverSent(): SessionAuthorityError {
-  const message = "Cannot validate: the deadline passed before the question was sent";
+  const message =
+    "Cannot validate the token: the deadline passed while the request was queued in the client";
   return new SessionAuthorityError({ reason: "timeout", applied: "no", message });
 }

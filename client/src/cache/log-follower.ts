@@ -68,7 +68,7 @@ export class LogFollower {
   /** Returns the state of a partition. Its number was checked when it was decoded. */
   partition(index: number): PartitionState {
     const state = this.partitions[index];
-    if (state === undefined) throw new RangeError(`There is no partition ${index}: 0 to 15`);
+    if (state === undefined) throw new RangeError(`Invalid partition ${index}: expected 0 to 15`);
     return state;
   }
 

@@ -111,6 +111,8 @@ export class PartitionState {
 
   #reached(): Extract<Position, { state: "reached" }> {
     if (this.#position.state === "reached") return this.#position;
-    throw new Error("A partition without a position can only be reset");
+    throw new Error(
+      "Internal error: cannot advance a partition or renew its lease before its log position is known",
+    );
   }
 }

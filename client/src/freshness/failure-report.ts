@@ -98,12 +98,16 @@ export class FailureReport {
     this.#logged = cause;
     if (error === undefined) {
       const afterMs = Math.round(this.#clock.monotonicMs() - this.#troubledSinceMs);
-      this.#logger?.info("revocations arrive again", { afterMs });
+      this.#logger?.info("receiving revocations from the authority again", { afterMs });
       return;
     }
     // Of a connection that was not there the message is this library's; others may quote anyone.
     const why = error.connectionFailure === undefined ? {} : { why: error.message };
-    this.#logger?.warn("revocations do not arrive", { cause, ...why });
+    this.#logger?.warn(
+      "cannot receive revocations from the authority; retrying. Cached sessions are " +
+        "revalidated if no Sync succeeds within the staleness bound",
+      { cause, ...why },
+    );
   }
 
   #takeLine(): boolean {

@@ -146,8 +146,8 @@ export class RevocationWatch {
       }
       if (signal?.aborted === true) {
         const { last } = this.#failures;
-        const why = last === undefined ? "" : `, and the last failure was ${last.cause}`;
-        throw cannotWait(`the caller's signal aborted${why}`, { reason: "cancelled" });
+        const why = last === undefined ? "" : ` (last failure: ${last.cause})`;
+        throw cannotWait(`the AbortSignal was aborted${why}`, { reason: "cancelled" });
       }
       await this.#nextChange(signal);
     }
@@ -269,7 +269,10 @@ export class RevocationWatch {
 
   /** Forgets everything: the position says nothing of another deployment, or of other tenants. */
   #startOver(cause: string): void {
-    this.#options.logger?.warn("revocation positions dropped, starting over", { cause });
+    this.#options.logger?.warn(
+      "cannot resume the revocation log; the client is clearing its cache and will resynchronize",
+      { cause },
+    );
     this.#deploymentId = "";
     this.coverage.forget();
     this.#options.cache.forgetEverything();
@@ -298,6 +301,6 @@ function cannotWait(
     reason,
     connectionFailure,
     applied: "no",
-    message: `Cannot wait for a fresh cache: ${why}`,
+    message: `The client did not become ready: ${why}`,
   });
 }

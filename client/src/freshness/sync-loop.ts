@@ -146,7 +146,10 @@ export class SyncLoop {
   /** Goes on after an unexpected error. Nothing may end the loop: without it there is no lease. */
   #recover(thrown: unknown): void {
     const { reason } = toSessionAuthorityError(thrown);
-    this.#context.logger?.warn("a sync could not be applied", { reason });
+    this.#context.logger?.warn(
+      "unexpected error while processing a Sync response; the client will send another Sync",
+      { reason },
+    );
     this.#schedule(this.#backoff.nextMs());
   }
 

@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from "../base/invalid-argument.js";
+import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
 
 /** The owner of a session to create: a subject, or, said in so many words, nobody. */
 export type SessionOwner =
@@ -53,9 +53,15 @@ function namedOwner({ subject, anonymous }: GivenOwner): string {
     return "";
   }
   if (subject !== undefined) return subject;
-  throw new InvalidArgumentError("subject", "a subject, or `anonymous: true` in its place");
+  throw new InvalidArgumentError(
+    "subject",
+    "a non-empty string, or `anonymous: true` instead; received undefined",
+  );
 }
 
 function bothGiven(): InvalidArgumentError {
-  return new InvalidArgumentError("anonymous", "no `subject` beside it: say one of the two");
+  return argumentError(
+    "anonymous",
+    "Cannot combine subject and `anonymous: true`. Pass only one of them",
+  );
 }

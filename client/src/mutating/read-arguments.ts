@@ -1,6 +1,6 @@
 import { keptAddress, keptDeviceName, keptUserAgent } from "../base/device-bounds.js";
 import { SessionAuthorityError } from "../base/errors.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
+import { argumentError, describeValue, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Device } from "../base/session.js";
 import { isSessionId, sessionIdOf, Token } from "../base/token.js";
 import { name, text, token as tokenKind } from "../options/kinds.js";
@@ -42,7 +42,9 @@ export function readSessionId(given: unknown): string {
   throw new SessionAuthorityError({
     reason: "invalid-field",
     applied: "no",
-    message: `Cannot accept session_id: it must be ${bound}`,
+    message:
+      "Invalid session id: expected 24 characters (00 to 0f, then 22 letters or digits); " +
+      `received ${describeValue(sessionId)}`,
     metadata: new Map([
       ["field", "session_id"],
       ["bound", bound],
@@ -72,7 +74,8 @@ export function readTarget(given: unknown): NamedTarget | undefined {
     nested(TARGET)(nameInResult(value) ?? value, option),
   );
   if ((read.sessionId === undefined) === (read.token === undefined)) {
-    throw new InvalidArgumentError("target", "either a `sessionId` or a `token`");
+    const found = read.token === undefined ? "neither" : "both";
+    throw new InvalidArgumentError("target", `either a sessionId or a token; received ${found}`);
   }
   if (read.sessionId !== undefined) {
     const sessionId = readSessionId(read.sessionId);
@@ -100,7 +103,10 @@ function nameInResult(given: unknown): object | undefined {
 export function readScope(options: RevokeSubjectOptions): RevokeSubjectCall["scope"] {
   const { exceptSessionId, deviceId } = options;
   if (exceptSessionId !== undefined && deviceId !== undefined) {
-    throw new InvalidArgumentError("deviceId", "no `exceptSessionId` beside it: give one");
+    throw argumentError(
+      "deviceId",
+      "Cannot combine deviceId and exceptSessionId. Pass only one of them",
+    );
   }
   if (exceptSessionId !== undefined) {
     return { kind: "except", sessionId: readSessionId(exceptSessionId) };

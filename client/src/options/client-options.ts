@@ -2,7 +2,12 @@ import type { MeterProvider, Tracer, TracerProvider } from "@opentelemetry/api";
 
 import { systemClock, type Clock } from "../base/clock.js";
 import type { Tenants } from "../base/event.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
+import {
+  argumentError,
+  describeValue,
+  InvalidArgumentError,
+  wrongValue,
+} from "../base/invalid-argument.js";
 import type { Logger } from "../base/logger.js";
 import { systemRandomness, type Randomness } from "../base/random.js";
 import type { CacheLimits } from "../cache/validation-cache.js";
@@ -212,11 +217,15 @@ const TLS: Shape<TlsCredentials> = {
 const CREDENTIALS: Kind<ClientCredentials> = (given, option) => {
   if (given === "plaintext") return given;
   if (typeof given === "string") {
-    throw new InvalidArgumentError(option, '"plaintext", or an object of certificates for TLS');
+    throw wrongValue(option, '"plaintext" or an object with TLS certificates', given);
   }
   const tls = nested(TLS)(given, option);
   if ((tls.privateKey === undefined) !== (tls.certificateChain === undefined)) {
-    throw new InvalidArgumentError(option, "`privateKey` and `certificateChain`: both or neither");
+    const missing = tls.privateKey === undefined ? "privateKey" : "certificateChain";
+    throw argumentError(
+      option,
+      `Invalid ${option}: mutual TLS needs both privateKey and certificateChain, but ${missing} is missing`,
+    );
   }
   return tls;
 };
@@ -228,7 +237,8 @@ const SERVICE_KEY: Kind<ServiceKey> = (given, option) => {
   if (key !== undefined) return key;
   throw new InvalidArgumentError(
     option,
-    "43 to 128 printable ASCII characters, or a function that returns them",
+    "43 to 128 printable ASCII characters without spaces, or a synchronous function that returns " +
+      `them; received ${isAsync ? "an async function" : describeValue(given)}`,
   );
 };
 
@@ -249,12 +259,25 @@ export const CLIENT: Shape<SessionClientOptions> = {
   followUnprovenMaxMs: within(1_000, 86_400_000, "ms"),
   inFlightMax: whole(1, 100_000),
   batching: flag,
-  logger: withMethods("a logger with `info` and `warn`", ["info", "warn"]),
-  meterProvider: withMethods("a MeterProvider of OpenTelemetry", ["getMeter"]),
-  tracerProvider: withMethods("a TracerProvider of OpenTelemetry", ["getTracer"]),
-  clock: withMethods("a Clock", ["monotonicMs", "wallMs", "setTimer"]),
-  randomness: withMethods("a Randomness", ["fraction", "requestId", "secret"]),
-  transport: withMethods("a Transport", ["validate", "sync", "watch", "close"]),
+  logger: withMethods("a logger with info and warn methods", ["info", "warn"]),
+  meterProvider: withMethods("an OpenTelemetry MeterProvider", ["getMeter"]),
+  tracerProvider: withMethods("an OpenTelemetry TracerProvider", ["getTracer"]),
+  clock: withMethods("a Clock with monotonicMs, wallMs and setTimer methods", [
+    "monotonicMs",
+    "wallMs",
+    "setTimer",
+  ]),
+  randomness: withMethods("a Randomness with fraction, requestId and secret methods", [
+    "fraction",
+    "requestId",
+    "secret",
+  ]),
+  transport: withMethods("a Transport with validate, sync, watch and close methods", [
+    "validate",
+    "sync",
+    "watch",
+    "close",
+  ]),
 };
 
 /** Fills in the defaults and checks every bound, once. Throws `InvalidArgumentError`. */
@@ -305,7 +328,10 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
 function tenantIdsOf({ tenantId, tenantIds }: SessionClientOptions): readonly string[] {
   if (tenantIds === undefined) return [CLIENT.tenantId(tenantId, "tenantId")];
   if (tenantId !== undefined) {
-    throw new InvalidArgumentError("tenantIds", "no `tenantId` beside it: give one of the two");
+    throw argumentError(
+      "tenantIds",
+      "Cannot combine tenantId and tenantIds. Pass only one of them",
+    );
   }
   return tenantIds === "*" ? [] : tenantIds;
 }

@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from "../base/invalid-argument.js";
+import { describeValue, InvalidArgumentError, wrongValue } from "../base/invalid-argument.js";
 import { outOfRange } from "../base/out-of-range.js";
 import { Token, type TokenLike } from "../base/token.js";
 
@@ -17,7 +17,7 @@ export interface Kind<Value> {
 function kind<Value>(takes: string, accepts: (given: unknown) => given is Value): Kind<Value> {
   return (given, option) => {
     if (accepts(given)) return given;
-    throw new InvalidArgumentError(option, takes);
+    throw wrongValue(option, takes, given);
   };
 }
 
@@ -25,22 +25,27 @@ function kind<Value>(takes: string, accepts: (given: unknown) => given is Value)
 function range(takes: string, accepts: (given: unknown) => given is number): Kind<number> {
   return (given, option) => {
     if (accepts(given)) return given;
-    throw outOfRange(option, takes);
+    throw outOfRange(option, `${takes}; received ${describeNumber(given)}`);
   };
 }
 
+/** Describes the value of a numeric option. Only such an option shows a number that it received. */
+function describeNumber(given: unknown): string {
+  return typeof given === "number" ? String(given) : describeValue(given);
+}
+
 /** A text of any length: the authority has the bounds. */
-export const text: Kind<string> = kind("a text", isText);
+export const text: Kind<string> = kind("a string", isText);
 
 /** A text with at least one character, such as a subject. */
 export const name: Kind<string> = kind(
-  "a text with at least one character",
+  "a non-empty string",
   (given): given is string => isText(given) && given !== "",
 );
 
 /** A value of a request's header: a text, or null where the request has none. */
 export const header: Kind<string | null> = kind(
-  "a text, or null where the request has none",
+  "a string, or null if the request has no such header",
   (given): given is string | null => given === null || isText(given),
 );
 
@@ -67,10 +72,13 @@ export const flag: Kind<boolean> = kind(
 );
 
 /** An instant in ms since the Unix epoch. */
-export const instant: Kind<number> = kind(
-  "an instant in ms since the Unix epoch",
-  (given): given is number => isWithin(given, 0, 8_640_000_000_000_000),
-);
+export const instant: Kind<number> = (given, option) => {
+  if (isWithin(given, 0, 8_640_000_000_000_000)) return given;
+  throw new InvalidArgumentError(
+    option,
+    `a time in milliseconds since the Unix epoch; received ${describeNumber(given)}`,
+  );
+};
 
 /** A function. */
 export const callable: Kind<(...given: never[]) => unknown> = kind("a function", isCallable);
@@ -97,7 +105,7 @@ export function listOf(
 
 /** A token, as this library returned it or as its characters. */
 export const token: Kind<TokenLike> = kind(
-  "a token: its characters, or a Token of this library",
+  "a token, as a string or a Token object",
   (given): given is TokenLike => Token.charactersOf(given) !== undefined,
 );
 
@@ -110,7 +118,7 @@ export const signal: Kind<AbortSignal> = withMethods<AbortSignal>("an AbortSigna
 /** A whole number of a range. */
 export function whole(min: number, max: number): Kind<number> {
   return range(
-    `a whole number from ${String(min)} to ${String(max)}`,
+    `an integer from ${String(min)} to ${String(max)}`,
     (given): given is number => isWithin(given, min, max) && Number.isInteger(given),
   );
 }
@@ -118,7 +126,7 @@ export function whole(min: number, max: number): Kind<number> {
 /** A number of a range, fractions included. */
 export function within(min: number, max: number, unit = ""): Kind<number> {
   return range(
-    `a number${unit === "" ? "" : ` of ${unit}`} from ${String(min)} to ${String(max)}`,
+    `a number from ${String(min)} to ${String(max)}${unit === "" ? "" : ` ${unit}`}`,
     (given): given is number => isWithin(given, min, max),
   );
 }
@@ -126,7 +134,7 @@ export function within(min: number, max: number, unit = ""): Kind<number> {
 /** A text of so many UTF-8 bytes. */
 export function bytes(min: number, max: number): Kind<string> {
   return kind(
-    `a text of ${String(min)} to ${String(max)} bytes`,
+    `a string of ${String(min)} to ${String(max)} bytes`,
     (given): given is string =>
       isText(given) && given.length <= max && isWithin(Buffer.byteLength(given), min, max),
   );
@@ -136,21 +144,23 @@ export function bytes(min: number, max: number): Kind<string> {
 export function oneOf<Name extends string>(table: Readonly<Record<Name, unknown>>): Kind<Name> {
   const names = Object.keys(table);
   return kind(
-    `one of ${names.join(", ")}`,
+    `one of ${names.map((each) => `"${each}"`).join(", ")}`,
     (given): given is Name => isText(given) && names.includes(given),
   );
 }
 
 /** A list of texts, which is copied. */
 export function texts(itemsMin: number, itemsMax: number): Kind<readonly string[]> {
-  const takes = `a list of ${String(itemsMin)} to ${String(itemsMax)} texts`;
+  const takes = `an array of ${String(itemsMin)} to ${String(itemsMax)} strings`;
   return (given, option) => {
     if (!Array.isArray(given) || given.length < itemsMin || given.length > itemsMax) {
-      throw new InvalidArgumentError(option, takes);
+      throw wrongValue(option, takes, given);
     }
     const items: readonly unknown[] = [...(given as readonly unknown[])];
-    if (!items.every(isText)) throw new InvalidArgumentError(option, takes);
-    return items;
+    if (items.every(isText)) return items;
+    const index = items.findIndex((item) => !isText(item));
+    const found = `the item at index ${index} is ${describeValue(items[index])}`;
+    throw new InvalidArgumentError(option, `${takes}; ${found}`);
   };
 }
 
@@ -159,11 +169,12 @@ export const methods: Kind<readonly string[]> = texts(0, 16);
 
 /** A plain object whose values are texts, which is copied. */
 export const textsByName: Kind<Readonly<Record<string, string>>> = (given, option) => {
-  const takes = "a plain object whose values are texts";
-  if (!isPlainObject(given)) throw new InvalidArgumentError(option, takes);
+  const takes = "a plain object whose values are strings";
+  if (!isPlainObject(given)) throw wrongValue(option, takes, given);
   const entries = Object.entries(given);
   if (!entries.every((entry): entry is [string, string] => isText(entry[1]))) {
-    throw new InvalidArgumentError(option, takes);
+    const [, value] = entries.find((entry) => !isText(entry[1])) ?? [];
+    throw new InvalidArgumentError(option, `${takes}; one value is ${describeValue(value)}`);
   }
   return Object.fromEntries(entries);
 };

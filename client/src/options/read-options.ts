@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from "../base/invalid-argument.js";
+import { argumentError, InvalidArgumentError, wrongValue } from "../base/invalid-argument.js";
 import { isPlainObject, type Kind } from "./kinds.js";
 
 /*
@@ -26,7 +26,10 @@ export function readArgument<Value>(given: unknown, option: string, kind: Kind<V
     return kind(given, option);
   } catch (thrown) {
     if (thrown instanceof InvalidArgumentError) throw thrown;
-    throw new InvalidArgumentError(option, "a value that can be read");
+    throw argumentError(
+      option,
+      `Invalid ${option}: reading it threw an error. Pass plain data, without getters or proxies that throw`,
+    );
   }
 }
 
@@ -44,7 +47,7 @@ function shaped<Options>(shape: Shape<Options>, prefix: string): Kind<Options> {
   const kinds: Readonly<Record<string, Kind<unknown>>> = shape;
   return (given, option) => {
     if (!isPlainObject(given)) {
-      throw new InvalidArgumentError(option, `a plain object with any of ${namesOf(shape)}`);
+      throw wrongValue(option, `a plain object (valid keys: ${namesOf(shape)})`, given);
     }
     const read: Record<string, unknown> = {};
     for (const name of Object.keys(given)) {
@@ -61,8 +64,15 @@ function shaped<Options>(shape: Shape<Options>, prefix: string): Kind<Options> {
 }
 
 function unknownOption(prefix: string, name: string, shape: object): InvalidArgumentError {
-  const shown = NAME_SHAPE.test(name) ? prefix + name : `an unknown option of ${prefix}…`;
-  return new InvalidArgumentError(shown, `nothing: there are only ${namesOf(shape)}`);
+  const valid = `Valid options: ${namesOf(shape)}`;
+  if (NAME_SHAPE.test(name)) {
+    return argumentError(prefix + name, `Unknown option "${prefix}${name}". ${valid}`);
+  }
+  const hidden = `its name has ${name.length} characters and is hidden because it may be a secret`;
+  return argumentError(
+    `an unknown option of ${prefix}…`,
+    `Unknown option "${prefix}…" (${hidden}). ${valid}`,
+  );
 }
 
 function namesOf(shape: object): string {

@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from "../base/invalid-argument.js";
+import { argumentError } from "../base/invalid-argument.js";
 import { CLIENT } from "./client-options.js";
 
 /**
@@ -9,14 +9,18 @@ export function chooseTenant(served: readonly string[], named?: string): string 
   if (named === undefined) {
     const only = served[0];
     if (only !== undefined && served.length === 1) return only;
-    throw new InvalidArgumentError(
+    throw argumentError(
       "tenantId",
-      "a tenant where there are several: use `tenant(id)`",
+      "Missing tenantId: this client serves several tenants. Select one with client.tenant(id)",
     );
   }
   if (served.length === 0) return CLIENT.tenantId(named, "tenantId");
   if (served.includes(named)) return named;
-  throw new InvalidArgumentError("tenantId", "a tenant that this client was made for");
+  throw argumentError(
+    "tenantId",
+    "Invalid tenantId: this client does not serve that tenant. " +
+      "Check the tenantId or tenantIds option of createSessionClient",
+  );
 }
 
 /** True if a tenant is among those served. No `served` means all. */

@@ -34,7 +34,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{answer}",
     label: "answer",
     meaning:
-      "Validations: `hit` and `denied` from memory; `miss` asked, and of those `unavailable` and `stale`",
+      "Validations by result. The cache served `hit` and `denied` (a revoked session). A `miss` needed the authority; `unavailable` and `stale` count the misses that got no usable response",
     read: ({ counters }) => [
       [counters.hits, "hit"],
       [counters.misses, "miss"],
@@ -48,7 +48,8 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "gauge",
     unit: "{client}",
     label: "state",
-    meaning: "Clients that are `fresh`, in `jeopardy` or `cold`",
+    meaning:
+      "SDK clients by cache state: `fresh` (lease valid), `jeopardy` (lease expired) or `cold` (not yet synchronized)",
     read: ({ state }) =>
       (["fresh", "jeopardy", "cold"] as const).map((each) => [each === state ? 1 : 0, each]),
   },
@@ -57,7 +58,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "gauge",
     unit: "s",
     meaning:
-      "Age of the oldest lease, infinite where a partition has none; beyond the bound it lapsed",
+      "Age of the oldest cache lease, or infinity if a partition has no lease. A lease older than the staleness bound has expired",
     combine: "max",
     read: ({ partitions }) => [
       [Math.max(...partitions.map(({ leaseAgeMs = Infinity }) => leaseAgeMs)) / 1000],
@@ -67,7 +68,8 @@ export const INSTRUMENTS: readonly Instrument[] = [
     name: "coatcheck_client_feed_age_seconds",
     kind: "gauge",
     unit: "s",
-    meaning: "Time since the authority was last heard of, infinite before the first time",
+    meaning:
+      "Time since the last Sync response or watch stream message, or infinity before the first one",
     combine: "max",
     read: ({ silentForMs = Infinity }) => [[silentForMs / 1000]],
   },
@@ -75,7 +77,8 @@ export const INSTRUMENTS: readonly Instrument[] = [
     name: "coatcheck_client_staleness_bound_seconds",
     kind: "gauge",
     unit: "s",
-    meaning: "The bound L as it is known",
+    meaning:
+      "The client's current staleness bound: the longest time for which its cache may accept a revoked session",
     combine: "max",
     read: ({ maxStalenessMs }) => [[maxStalenessMs / 1000]],
   },
@@ -83,7 +86,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     name: "coatcheck_client_fresh_partitions",
     kind: "gauge",
     unit: "{partition}",
-    meaning: "Partitions whose lease holds, of 16 for each client",
+    meaning: "Partitions with a valid cache lease, out of 16 per client",
     read: ({ partitions }) => [[partitions.filter(({ state }) => state === "fresh").length]],
   },
   {
@@ -97,28 +100,30 @@ export const INSTRUMENTS: readonly Instrument[] = [
     name: "coatcheck_client_entries",
     kind: "gauge",
     unit: "{session}",
-    meaning: "Sessions in memory",
+    meaning: "Sessions in the cache",
     read: ({ entries }) => [[entries]],
   },
   {
     name: "coatcheck_client_tombstones",
     kind: "gauge",
     unit: "{session}",
-    meaning: "Sessions remembered as revoked",
+    meaning:
+      "Revoked sessions that the cache remembers, so that it can reject them without calling the authority",
     read: ({ tombstones }) => [[tombstones]],
   },
   {
     name: "coatcheck_client_calls_in_flight",
     kind: "gauge",
     unit: "{call}",
-    meaning: "Questions to the authority on their way",
+    meaning: "Validations that are waiting for a response from the authority",
     read: ({ inFlight }) => [[inFlight]],
   },
   {
     name: "coatcheck_client_followers",
     kind: "gauge",
     unit: "{session}",
-    meaning: "Sessions followed for a connection that outlives a request",
+    meaning:
+      "Long-lived connections, such as WebSockets, whose session is being watched with `follow()`",
     read: ({ followers }) => [[followers]],
   },
   {
@@ -126,7 +131,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "counter",
     unit: "{answer}",
     label: "reason",
-    meaning: "Valid answers that were not kept, by reason",
+    meaning: "Successful validations whose result could not be cached, by reason",
     read: ({ counters }) => each(counters.fillsRefused),
   },
   {
@@ -134,7 +139,8 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "counter",
     unit: "{answer}",
     label: "reason",
-    meaning: "Answers not used: `too-old`, `behind` what was applied, or `unusable`",
+    meaning:
+      "Validation responses that were discarded because they arrived too late (`too-old`), predate events that the client had applied (`behind`), or were malformed (`unusable`)",
     read: ({ counters }) => each(counters.discarded),
   },
   {
@@ -142,7 +148,8 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "counter",
     unit: "{partition}",
     label: "cause",
-    meaning: "Partitions whose entries were given up, by cause",
+    meaning:
+      "Times that the client could not continue a partition's revocation log and had to revalidate its cached sessions, by cause. `first` is the initial synchronization",
     read: ({ counters }) => each(counters.resets),
   },
   {
@@ -150,7 +157,8 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "counter",
     unit: "{sync}",
     label: "result",
-    meaning: "Syncs, `ok` or `failed`",
+    meaning:
+      "Sync requests, which fetch missed revocations and renew the cache lease, by result (`ok` or `failed`)",
     read: ({ counters }) => [
       [counters.syncs - counters.syncFailures, "ok"],
       [counters.syncFailures, "failed"],
@@ -161,7 +169,8 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "counter",
     unit: "{stream}",
     label: "change",
-    meaning: "Watch streams `opened` and `ended`",
+    meaning:
+      "Watch streams that `opened` or `ended`. A failed attempt to open one counts as `ended`",
     read: ({ counters }) => [
       [counters.streamsOpened, "opened"],
       [counters.streamsEnded, "ended"],
@@ -172,7 +181,8 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "counter",
     unit: "{use}",
     label: "result",
-    meaning: "Uses answered from memory that were `reported`, or `dropped` for lack of room",
+    meaning:
+      "Activity on cached sessions that was `reported` to the authority, or `dropped` because the queue was full or the client closed",
     read: ({ counters }) => [
       [counters.touchesReported, "reported"],
       [counters.touchesDropped, "dropped"],
@@ -184,7 +194,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{refusal}",
     label: "result",
     meaning:
-      "Tokens refused here that were `reported`, or `dropped` because the authority took no report",
+      "Validations that the SDK rejected locally, by whether they were `reported` to the authority or `dropped` because the report failed",
     read: ({ counters }) => [
       [counters.refusalsReported, "reported"],
       [counters.refusalsDropped, "dropped"],
@@ -194,14 +204,16 @@ export const INSTRUMENTS: readonly Instrument[] = [
     name: "coatcheck_client_late_accepts_total",
     kind: "counter",
     unit: "{session}",
-    meaning: "Sessions accepted from memory after they were revoked, within the bound",
+    meaning:
+      "Sessions that the cache accepted after their revocation, before the revocation event arrived",
     read: ({ counters }) => [[counters.lateAccepts]],
   },
   {
     name: "coatcheck_client_late_accept_age_seconds",
     kind: "gauge",
     unit: "s",
-    meaning: "The longest time between a revocation and such a use, by wall clocks",
+    meaning:
+      "The longest observed time from a revocation to a cache hit for the revoked session, measured with the wall clocks of Redis and the client",
     combine: "max",
     read: ({ counters }) => [[counters.lateAcceptAgeMaxMs / 1000]],
   },

@@ -45,6 +45,9 @@ export class Listeners<Event> {
   }
 
   readonly #onFailed = (thrown: unknown): void => {
-    this.#logger?.warn(`an ${this.#method} listener failed`, { error: errorClassOf(thrown) });
+    this.#logger?.warn(
+      `an ${this.#method} listener threw or rejected; the error is ignored and other listeners still run`,
+      { error: errorClassOf(thrown) },
+    );
   };
 }

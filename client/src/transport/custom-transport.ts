@@ -146,7 +146,7 @@ function unsupported(feature: string): SessionAuthorityError {
     reason: "not-implemented",
     applied: "no",
     message:
-      `Cannot use ${feature}: the custom transport has the older shape, so nothing was sent. ` +
+      `Cannot use ${feature}: the custom transport does not support it, so nothing was sent. ` +
       `Implement the current Transport interface, including ${NEWER_METHODS.join(", ")}`,
   });
 }

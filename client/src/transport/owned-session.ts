@@ -81,7 +81,8 @@ export function sessionNotFound(sessionId: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "session-not-found",
     applied: "no",
-    message: "There is no such session, or its record is gone",
+    message:
+      "Session not found: it does not exist, belongs to another tenant or subject, or has been deleted",
     metadata: new Map([["session_id", sessionId]]),
   });
 }

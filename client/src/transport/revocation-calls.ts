@@ -14,7 +14,7 @@ import type { CallOptions, SyncCall, WatchCall, WatchListener, WatchStream } fro
 import { callOnce, type CallParts, toCallError } from "./unary-call.js";
 
 /** The reason of a call that was ended because its connection was found dead. */
-export const DEAD_PATH = "the path to the authority is dead";
+export const DEAD_PATH = "the connection to the authority stopped responding and was replaced";
 
 /** Sends one Sync, which is never tried again by itself. */
 export async function sendSync(

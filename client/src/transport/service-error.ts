@@ -130,7 +130,7 @@ export function fromUnsentCall(method: string, error: ServiceError): SessionAuth
   return new SessionAuthorityError({
     reason: CODES.get(code)?.reason ?? "internal",
     applied: "no",
-    message: `${method} failed: it could not be sent`,
+    message: `${method} failed: gRPC could not send the request (status code ${code})`,
   });
 }
 

@@ -107,11 +107,11 @@ export function fromBatchResponse(
   calls: readonly ValidateCall[],
 ): BatchReply {
   if (items.length !== calls.length) {
-    throw unusableReply(`${items.length} answers to ${calls.length} questions`);
+    throw unusableReply(`a batch of ${calls.length} validations returned ${items.length} results`);
   }
   return calls.map((call, index) => {
     const result = items[index]?.result;
-    if (result === undefined) return unusableReply("an item of a batch is empty");
+    if (result === undefined) return unusableReply("a batch item has no result");
     if (result.$case === "status") return fromItemStatus("BatchValidateSessions", result.value);
     try {
       return fromValidateResponse(result.value, call);

@@ -186,7 +186,7 @@ function timedOut(
   return new SessionAuthorityError({
     reason: "timeout",
     applied,
-    message: `${method} failed: no answer within ${Math.round(deadlineMs)} ms`,
+    message: `${method} failed: no response from the authority within ${Math.round(deadlineMs)} ms`,
   });
 }
 
@@ -202,6 +202,6 @@ function cancelled(method: string, applied: "no" | "unknown"): SessionAuthorityE
   return new SessionAuthorityError({
     reason: "cancelled",
     applied,
-    message: `${method} failed: the caller's signal aborted`,
+    message: `${method} was cancelled by its AbortSignal`,
   });
 }

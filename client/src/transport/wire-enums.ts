@@ -80,7 +80,7 @@ const BINDING_MODE_OF = inverse(BINDING_MODES);
 /** Reads an outcome. One that this library does not know makes the reply unusable. */
 export function fromOutcome(value: wire.ValidationOutcome): ValidationOutcome {
   const outcome = OUTCOME_OF.get(value);
-  if (outcome === undefined) throw unusableReply(`the outcome ${value} is unknown`);
+  if (outcome === undefined) throw unusableReply(`unknown validation outcome ${value}`);
   return outcome;
 }
 
@@ -116,7 +116,7 @@ export function fromState(state: wire.SessionState): Session["state"] {
     case wire.SessionState.UNSPECIFIED:
       throw unusableReply("the session has no state");
     default:
-      throw unusableReply(`the session state ${String(state)} is unknown`);
+      throw unusableReply(`unknown session state ${String(state)}`);
   }
 }
 

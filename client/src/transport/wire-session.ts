@@ -82,7 +82,8 @@ function fromBindingPolicy(policy: wire.Session["bindingPolicy"]): BindingPolicy
 /** Reads a history. An authority of before sends none, which does not say that it is empty. */
 export function fromHistory({ history }: wire.GetSessionResponse): AttributeVersion[] {
   if (history === undefined) {
-    const message = "GetSession failed: the authority knows of no history";
+    const message =
+      "GetSession failed: this version of the authority does not support attribute history. Upgrade the authority";
     throw new SessionAuthorityError({ reason: "not-implemented", applied: "no", message });
   }
   return history.entries.map(({ version, updatedAt, attributes }) => ({
@@ -118,7 +119,8 @@ class FrozenMap extends Map<string, string> {
   }
 
   #refuse(): void {
-    if (this.#frozen) throw new TypeError("Cannot change the attributes of a session: call update");
+    if (this.#frozen)
+      throw new TypeError("session.attributes is read-only. Use update() to change attributes");
   }
 }
 

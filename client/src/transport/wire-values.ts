@@ -41,9 +41,10 @@ export function fromRevision(revision: wire.Revision | undefined): Revision {
 export function fromOptionalRevision(revision: wire.Revision | undefined): Revision | undefined {
   if (revision === undefined) return undefined;
   const { partition, generation, sequence } = revision;
-  if (partition >= PARTITION_COUNT) throw unusableReply(`partition ${partition} is above 15`);
+  if (partition >= PARTITION_COUNT)
+    throw unusableReply(`partition ${partition} is outside the range 0 to 15`);
   if (generation > REVISION_PART_MAX || sequence > REVISION_PART_MAX) {
-    throw unusableReply(`revision ${generation}-${sequence} is above 2^53`);
+    throw unusableReply(`revision ${generation}-${sequence} has a part larger than 2^53 - 1`);
   }
   return { partition, generation: Number(generation), sequence: Number(sequence) };
 }
@@ -62,7 +63,9 @@ export function fromRange(range: wire.Range): RevisionRange {
   const fromExclusive = fromRevision(range.fromExclusive);
   const through = fromRevision(range.through);
   if (fromExclusive.partition !== through.partition) {
-    throw unusableReply(`a range leads from partition ${fromExclusive.partition} to another`);
+    throw unusableReply(
+      `a revision range starts in partition ${fromExclusive.partition} but ends in partition ${through.partition}`,
+    );
   }
   return { fromExclusive, through };
 }

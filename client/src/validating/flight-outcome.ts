@@ -37,17 +37,23 @@ export async function settled(
 }
 
 /** The failure of a call for which there is no room. */
-export function tooManyCalls(): SessionAuthorityError {
-  return failure("too-many-calls", "Cannot validate: inFlightMax validations are on their way");
+export function tooManyCalls(inFlightMax: number): SessionAuthorityError {
+  return failure(
+    "too-many-calls",
+    `Cannot validate the token: ${inFlightMax} validations are already in flight (inFlightMax)`,
+  );
 }
 
 /** The failure of a call whose every answer had to be discarded. */
 export function unusableAnswers(requests: number): SessionAuthorityError {
-  return failure("unusable-reply", `Cannot validate: ${requests} answers were out of date`);
+  return failure(
+    "unusable-reply",
+    `Cannot validate the token: all ${requests} responses were out of date or malformed`,
+  );
 }
 
 function givenUp(): SessionAuthorityError {
-  return failure("cancelled", "Cannot wait for the validation: the caller's signal aborted");
+  return failure("cancelled", "The validation was cancelled by its AbortSignal");
 }
 
 function failure(reason: FailureReason, message: string): SessionAuthorityError {

@@ -182,7 +182,8 @@ export class Validator {
       const refusal = this.#held.find(key);
       if (refusal !== undefined) return this.#unanswered(asked, refusal);
       const flight = this.#board(asked, key);
-      if (flight === undefined) return this.#unanswered(asked, tooManyCalls());
+      if (flight === undefined)
+        return this.#unanswered(asked, tooManyCalls(this.#parts.options.inFlightMax));
       const outcome = await settled(flight.arrival, asked.signal);
       if (outcome.kind === "failed") return this.#unanswered(asked, outcome.error);
       const answer = this.#judge(asked, flight, outcome.arrival);
@@ -265,7 +266,10 @@ export class Validator {
         },
       });
       const { request } = sending;
-      if (request === undefined) throw new Error("An answer came before its question was sent");
+      if (request === undefined)
+        throw new Error(
+          "Internal error: a validation response arrived before its request was sent",
+        );
       if (followed !== undefined) return { request, reply: withSession(answer, followed) };
       const reply = this.#ifCovered(ofTenant(answer, anyTenant ?? [tenantId]));
       const refusal = cache.fill(request, { digest, reply }, instantOf(this.#clock));

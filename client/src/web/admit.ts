@@ -77,7 +77,8 @@ async function exchange<Native>(state: VisitState<Native>, importedId: string): 
       reason === "invalid-field" || importedId === ""
         ? { kind: "invalid", outcome: "malformed" }
         : { kind: "unavailable", reason, retryAfterMs };
-    if (state.validation.kind === "unavailable") report(state.parts, "an exchange failed", reason);
+    if (state.validation.kind === "unavailable")
+      report(state.parts, "could not exchange an imported session's cookie for a token", reason);
   }
 }
 
@@ -107,7 +108,11 @@ async function rotate<Native>(state: VisitState<Native>): Promise<void> {
     state.adopt(rotation);
     state.cookies?.onlyWhile(state.follow());
   } catch (thrown) {
-    report(state.parts, "a periodic rotation failed", toSessionAuthorityError(thrown).reason);
+    report(
+      state.parts,
+      "could not rotate a session token on schedule",
+      toSessionAuthorityError(thrown).reason,
+    );
   }
 }
 
@@ -116,5 +121,7 @@ function report<Native>(parts: GateParts<Native>, message: string, reason: Failu
   parts.options.logger?.warn(message, { reason });
   if (reason !== "caller-not-allowed" || warned.has(parts)) return;
   warned.add(parts);
-  process.emitWarning(`Coatcheck: ${message}, because this service lacks the role issuer`);
+  process.emitWarning(
+    `Coatcheck: ${message}, because the authority denied permission. Give this service the "issuer" role`,
+  );
 }

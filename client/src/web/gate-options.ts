@@ -83,7 +83,10 @@ export function readRule(given: Rule = {}): Rule {
 
 /** Reads the options of a gate. Throws `InvalidArgumentError`. */
 export function readGateOptions<Native>(given: GateOptions<Native>): GateOptions<Native> {
-  const origin = matching(/^[a-z-]+:\/\/[\d.:[\]_a-z-]+$/, "origins in lower case, without a path");
+  const origin = matching(
+    /^[a-z-]+:\/\/[\d.:[\]_a-z-]+$/,
+    "lower-case origins without a path, such as https://app.example.com",
+  );
   return readOptions<GateOptions<Native>>(given, {
     cookie: nested(COOKIE),
     csrf: nested<CsrfOptions<Native>>({
@@ -96,16 +99,16 @@ export function readGateOptions<Native>(given: GateOptions<Native>): GateOptions
       when: callback(),
     }),
     imported: having<ImportedCookie>(["name", "idOf"], {
-      name: matching(/^[\w.-]{1,64}$/, "1 to 64 letters, digits, _, . or -"),
+      name: matching(/^[\w.-]{1,64}$/, "1 to 64 letters, digits, underscores, dots or hyphens"),
       idOf: callback(),
       keep: flag,
-      domain: matching(/^[\d.a-z-]{1,253}$/, "a domain in lower case"),
+      domain: matching(/^[\d.a-z-]{1,253}$/, "a lower-case domain name"),
     }),
     clientId: name,
     tenantId: callback(),
     binding: callback(),
     whenUnavailable: oneOf({ refuse: true, continue: true }),
-    logger: withMethods<Logger>("a logger with info and warn", ["info", "warn"]),
+    logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
     clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
   });
 }

@@ -216,7 +216,9 @@ export class SessionActions<Native> implements RequestSession {
 
   #expectNoResponse(): void {
     if (this.#state.hasResponded) {
-      throw new Error("Cannot set a cookie: the response has begun. Await this call first");
+      throw new Error(
+        "Cannot set the session cookie: the response headers were already sent. Await this call before responding",
+      );
     }
   }
 

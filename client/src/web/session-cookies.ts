@@ -22,10 +22,16 @@ export interface CookieOptions {
 
 /** The kinds of `CookieOptions`. */
 export const COOKIE: Shape<CookieOptions> = {
-  name: matching(/^__Host-[\w.-]{1,57}$/, "__Host- and 1 to 57 letters, digits, _, . or -"),
+  name: matching(
+    /^__Host-[\w.-]{1,57}$/,
+    '"__Host-" followed by 1 to 57 letters, digits, underscores, dots or hyphens',
+  ),
   sameSite: oneOf({ lax: true, strict: true, none: true }),
   persistent: callback(),
-  recoveryPath: matching(/^\/[\w./~-]{1,255}$/, "a path of 2 to 256 characters"),
+  recoveryPath: matching(
+    /^\/[\w./~-]{1,255}$/,
+    "a path of 2 to 256 characters that starts with / and contains only letters, digits and _./~-",
+  ),
 };
 
 /** The cookies of a session: its token, the CSRF token that scripts read, and its recovery token. */
@@ -34,7 +40,10 @@ export type CookieKind = "session" | "csrf" | "recovery";
 /** The longest life that browsers give a cookie, in seconds (RFC 6265bis, 5.5). */
 const MAX_AGE_MAX = 400 * 86_400;
 
-const cookieValue = matching(/^[\w.-]{1,256}$/, "a token");
+const cookieValue = matching(
+  /^[\w.-]{1,256}$/,
+  "a token of 1 to 256 letters, digits, underscores, dots or hyphens",
+);
 
 /** Reads a `Cookie` header, and makes the values of `Set-Cookie`. */
 export class SessionCookies {

@@ -37,7 +37,7 @@ export class SessionGate<Native> {
 
   /** Throws `InvalidArgumentError` for an option that is unknown or breaks its bound. */
   constructor(sessions: SessionClient, given: GateOptions<Native> = {}) {
-    const client = withMethods<SessionClient>("what createSessionClient returns", ["validate"]);
+    const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
     this.#sessions = readArgument(sessions, "sessions", client);
     const options = readGateOptions(given);
     const { clock = systemClock, csrf, rotation } = options;

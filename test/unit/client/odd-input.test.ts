@@ -321,7 +321,7 @@ describe("odd input", () => {
     expect(bench.transport.validations.length).toBe(before);
   });
 
-  it("is told by the option's name, before anything is sent", async () => {
+  it("is rejected with the option's name before anything is sent", async () => {
     const { client, transport } = bench;
     const refused: [string, () => Promise<unknown>][] = [
       ["target", () => client.revoke(like(SECRET))],
@@ -354,7 +354,9 @@ describe("odd input", () => {
       expect(thrown, option).toBeInstanceOf(InvalidArgumentError);
       expect(thrown, option).toBeInstanceOf(TypeError);
       expect(thrown).toMatchObject({ option, code: "COATCHECK_INVALID_ARGUMENT" });
-      expect((thrown as Error).message).toMatch(/^Cannot use .*: it takes /);
+      expect((thrown as Error).message).toMatch(
+        /^(Invalid [\w.]+: expected .+|Unknown option ".+\. Valid options: .+)$/,
+      );
     }
     expect([transport.creates, transport.revokes, transport.validations.length]).toEqual([
       [],
@@ -362,6 +364,58 @@ describe("odd input", () => {
       1,
     ]);
   });
+
+  it.each([
+    [{ aal: 4 }, "Invalid aal: expected an integer from 0 to 3; received 4"],
+    [
+      { aal: SECRET },
+      "Invalid aal: expected an integer from 0 to 3; received a string of 77 bytes",
+    ],
+    [{ policy: 123_456 }, "Invalid policy: expected a string; received a number"],
+    [{ subject: "" }, "Invalid subject: expected a non-empty string; received an empty string"],
+    [
+      { notAfterMs: -1 },
+      "Invalid notAfterMs: expected a time in milliseconds since the Unix epoch; received -1",
+    ],
+    [
+      { amr: new Array<string>(17).fill("pwd") },
+      "Invalid amr: expected an array of 0 to 16 strings; received an array of 17 items",
+    ],
+    [
+      { amr: ["pwd", null] },
+      "Invalid amr: expected an array of 0 to 16 strings; the item at index 1 is null",
+    ],
+    [
+      { attributes: { pin: 1234 } },
+      "Invalid attributes: expected a plain object whose values are strings; one value is a number",
+    ],
+    [
+      { attributes: new Map() },
+      "Invalid attributes: expected a plain object whose values are strings; received a Map",
+    ],
+    [
+      { subject: "a", anonymous: true },
+      "Cannot combine subject and `anonymous: true`. Pass only one of them",
+    ],
+    [
+      { device: { ip: "" } },
+      'Unknown option "device.ip". Valid options: id, name, ipAddress, userAgent',
+    ],
+    [
+      { device: { [SECRET]: "" } },
+      'Unknown option "device.…" (its name has 77 characters and is hidden because it may be a secret). ' +
+        "Valid options: id, name, ipAddress, userAgent",
+    ],
+  ])(
+    "is described by its type, size or number in the message and the stack: %#",
+    async (options, message) => {
+      const thrown: unknown = await bench.client
+        .create(like(options))
+        .catch((error: unknown) => error);
+
+      expect(thrown).toMatchObject({ message, stack: expect.stringContaining(message) as string });
+    },
+  );
 
   it("that is missing is refused where its absence would mean more", async () => {
     const { client, transport } = bench;
@@ -421,14 +475,17 @@ describe("odd input", () => {
     expect(bench.client.follow(new Token("")).signal.reason).toEqual(none);
   });
 
-  it("that a listener throws is told without its words", async () => {
+  it("that a listener throws is logged by its class, without its message", async () => {
     bench.client.onRevoked(() => {
       throw new RangeError(`Cannot end ${SECRET}`);
     });
     bench.transport.say(batch(0, 1, ended(1)));
     await bench.clock.advanceAsync(0);
 
-    expect(logged).toContainEqual(["an onRevoked listener failed", { error: "RangeError" }]);
+    expect(logged).toContainEqual([
+      "an onRevoked listener threw or rejected; the error is ignored and other listeners still run",
+      { error: "RangeError" },
+    ]);
     expect(holdsSecret(shown(logged))).toBe(false);
   });
 

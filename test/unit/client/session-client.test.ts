@@ -47,7 +47,7 @@ describe("a client", () => {
     expect(() => createSessionClient({ ...given, tenantId: "" })).toThrow(TypeError);
     expect(() => createSessionClient({ ...given, target: "" })).toThrow(TypeError);
     expect(() => createSessionClient({ ...given, maxStalenessMs: 99 })).toThrow(
-      "Cannot use maxStalenessMs: it takes a number of ms from 100 to 60000",
+      "Invalid maxStalenessMs: expected a number from 100 to 60000 ms; received 99",
     );
     expect(() => createSessionClient({ ...given, cacheEntriesMax: Number.NaN })).toThrow(
       InvalidArgumentError,

@@ -6,6 +6,10 @@ import { describe, expect, it } from "vitest";
 import { ManualClock } from "../../../../fixtures/manual-clock.js";
 import { emptySync, everywhere, failed, FakeTransport } from "../support/fake-transport.js";
 
+const FAILING =
+  "cannot receive revocations from the authority; retrying. Cached sessions are " +
+  "revalidated if no Sync succeeds within the staleness bound";
+
 function createReport() {
   const clock = new ManualClock();
   const lines: string[] = [];
@@ -34,11 +38,11 @@ describe("the report of failures", () => {
       report.failed("sync", unconnected("connection-refused"));
     }
     report.answered("sync");
-    expect(lines).toEqual(["revocations do not arrive connection-refused"]);
+    expect(lines).toEqual([`${FAILING} connection-refused`]);
 
     report.answered("stream");
     report.answered("stream");
-    expect(lines.slice(1)).toEqual(["revocations arrive again"]);
+    expect(lines.slice(1)).toEqual(["receiving revocations from the authority again"]);
   });
 
   it("tells another cause, and of Sync and the stream that of Sync", () => {
@@ -49,9 +53,9 @@ describe("the report of failures", () => {
     report.answered("sync");
 
     expect(lines).toEqual([
-      "revocations do not arrive store-unavailable",
-      "revocations do not arrive overloaded",
-      "revocations do not arrive too-many-watchers",
+      `${FAILING} store-unavailable`,
+      `${FAILING} overloaded`,
+      `${FAILING} too-many-watchers`,
     ]);
   });
 
@@ -66,7 +70,7 @@ describe("the report of failures", () => {
 
     clock.advance(60_000);
     report.answered("sync");
-    expect(lines.slice(5)).toEqual(["revocations arrive again"]);
+    expect(lines.slice(5)).toEqual(["receiving revocations from the authority again"]);
   });
 
   it("calls a failure lasting that three Syncs in a row have met", () => {

@@ -195,7 +195,7 @@ describe("a call that was never sent", () => {
       reason: "internal",
       applied: "no",
       retryable: false,
-      message: "CreateSession failed: it could not be sent",
+      message: "CreateSession failed: gRPC could not send the request (status code 13)",
     });
   });
 });

@@ -24,7 +24,9 @@ describe("an answer", () => {
   it("of an unknown outcome is refused", () => {
     const response = ValidateSessionResponse.create({ outcome: ValidationOutcome.UNSPECIFIED });
 
-    expect(() => fromValidateResponse(response, ABOUT_A_TOKEN)).toThrow("the outcome 0 is unknown");
+    expect(() => fromValidateResponse(response, ABOUT_A_TOKEN)).toThrow(
+      "unknown validation outcome 0",
+    );
   });
 
   it("without durations keeps nothing and grants nothing", () => {

@@ -9,11 +9,11 @@ import { describe, expect, it } from "vitest";
 describe("a position", () => {
   it.each([
     ["in a partition above 15", { partition: 16, generation: 1n, sequence: 1n }],
-    ["above 2^53", { partition: 0, generation: 2n ** 53n, sequence: 1n }],
+    ["larger than 2^53 - 1", { partition: 0, generation: 2n ** 53n, sequence: 1n }],
   ])("%s is refused (S-24)", (_what, head) => {
     const response = SyncRevocationsResponse.create({ heads: [head] });
 
-    expect(() => fromSyncResponse(response)).toThrow("Cannot use what the authority answered");
+    expect(() => fromSyncResponse(response)).toThrow("Invalid response from the authority");
   });
 
   it("of a range that leads to another partition is refused", () => {

@@ -221,7 +221,7 @@ describe("validate", () => {
     await using bench = await createBench();
 
     await expect(bench.ask({ maxStaleOnErrorMs: 30_001 })).rejects.toThrow(
-      "Cannot use maxStaleOnErrorMs: it takes a number of ms from 0 to 30000",
+      "Invalid maxStaleOnErrorMs: expected a number from 0 to 30000 ms; received 30001",
     );
   });
 
