@@ -35,7 +35,7 @@ import type * as grpc from "@grpc/grpc-js";
 
 import type { Added, ClientClass, MessageFns, ServiceMethod } from "../contract-support.js";`;
 
-/** Returns the layer for a FileDescriptorSet, and `known` extended with the types that are new. */
+/** Returns the source of contract.ts for a FileDescriptorSet, and `known` plus any new types. */
 export function renderContractTypes(
   descriptors: Uint8Array,
   known: OriginalMembers,
@@ -185,7 +185,7 @@ function commentOf(described: Commented, indent = ""): string {
   return `${indent}/**\n${text.replaceAll(/^/gm, `${indent} *`)}\n${indent} */\n`;
 }
 
-/** Returns a declaration's path in SourceCodeInfo: field numbers of descriptor.proto, and indexes. */
+/** Returns a declaration's path in SourceCodeInfo: descriptor.proto field numbers and indexes. */
 function sourcePathOf(described: Commented): number[] {
   if (described.kind === "service")
     return [6, described.file.proto.service.indexOf(described.proto)];

@@ -87,14 +87,14 @@ function linkTo(type: Declared): string {
   return `[${nameOf(type)}](#${nameOf(type).toLowerCase().replaceAll(".", "")})`;
 }
 
-/** The comment before a type, or before its method, field or value with the index `member`. */
+/** Returns a type's comment, or that of its method, field or enum value at index `member`. */
 function commentOf(type: Declared, member?: number): string {
   const path = [...pathOf(type), ...(member === undefined ? [] : [2, member])].join();
   const location = type.file.proto.sourceCodeInfo?.location.find((one) => one.path.join() === path);
   return prose((location?.leadingComments ?? "").replaceAll(/^ /gm, "").trim());
 }
 
-/** The type's place in its file's descriptor, as field numbers of descriptor.proto and indexes. */
+/** Returns a type's path in SourceCodeInfo: descriptor.proto field numbers and list indexes. */
 function pathOf(type: Declared): number[] {
   const { proto: file } = type.file;
   if (type.kind === "service") return [6, file.service.indexOf(type.proto)];

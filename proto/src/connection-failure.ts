@@ -1,48 +1,51 @@
 /*
- * Names the reason for which a call found no connection.
+ * Classifies why a gRPC call could not connect.
  *
- * grpc-js has one status for all of them, UNAVAILABLE, and tells the rest in sentences of
- * its own, of Node and of OpenSSL, with addresses and paths in them. Whoever operates a
- * service needs the reason; so it is read here, once, for the SDK and the operator's
- * command. `test/rpc/connection-failure.test.ts` meets each for real.
+ * grpc-js reports every connection failure as UNAVAILABLE. The cause appears only in free text from
+ * grpc-js, Node or OpenSSL, which also contains addresses and paths. This module parses that text
+ * for both the SDK and the command line. `test/rpc/connection-failure.test.ts` provokes each failure
+ * on a real connection.
  */
 
-/** The reasons for which there may be no connection, each with its meaning. */
+/** The causes of a connection failure, each with the description that error messages use. */
 export const CONNECTION_FAILURES = {
   "connection-refused": "nothing listens at the authority's address",
-  "no-route": "no route leads to the authority's address",
-  "name-unknown": "the authority's name has no address",
-  "address-invalid": "the authority's address cannot be read",
-  "connect-timeout": "no connection came up in time",
+  "no-route": "there is no network route to the authority's address",
+  "name-unknown": "the authority's host name could not be resolved",
+  "address-invalid": "the authority's address could not be parsed; use host:port",
+  "connect-timeout": "connecting to the authority timed out",
   "connection-closed":
-    "the peer closed the connection before it spoke HTTP/2: it may want TLS, or refuse this client's certificate",
-  "connection-lost": "the connection broke before the answer, or a proxy had nobody to ask",
-  "certificate-untrusted": "the authority's certificate is of no issuer that is trusted here",
-  "certificate-expired": "the authority's certificate has expired, or is not valid yet",
-  "certificate-name-mismatch": "the authority's certificate is for another name",
-  "client-certificate-required": "the authority asks for a client certificate",
-  "client-certificate-refused": "the authority refuses this client's certificate",
-  "tls-refused": "the peer refused the TLS handshake",
+    "the server closed the connection before the HTTP/2 handshake; it may require TLS or have rejected this client's certificate",
+  "connection-lost":
+    "the connection was lost before the response arrived, or a proxy could not reach the authority",
+  "certificate-untrusted":
+    "the authority's certificate is not signed by a CA that this client trusts",
+  "certificate-expired": "the authority's certificate has expired or is not valid yet",
+  "certificate-name-mismatch":
+    "the authority's certificate does not match the host name that this client expects",
+  "client-certificate-required": "the authority requires a client certificate",
+  "client-certificate-refused": "the authority rejected this client's certificate",
+  "tls-refused": "the server rejected the TLS handshake",
   "not-tls": "the peer does not speak TLS",
-  "not-http2": "the peer does not speak HTTP/2, or wants TLS",
-  "connection-failed": "there is no connection",
+  "not-http2": "the server does not speak HTTP/2, or it requires TLS",
+  "connection-failed": "no connection to the authority could be established",
 } as const;
 
-/** One of the reasons in `CONNECTION_FAILURES`. */
+/** The cause of a connection failure: a key of `CONNECTION_FAILURES`. */
 export type ConnectionFailure = keyof typeof CONNECTION_FAILURES;
 
-/** The sentences of grpc-js for a call that was never sent, for want of a connection. */
+/** Matches the grpc-js messages for a call that was never sent because it had no connection. */
 const NEVER_SENT =
   /No connection established|^Name resolution failed|No addresses resolved|^Failed to (?:parse|start HTTP\/2 stream) |Waiting for LB pick/;
 
-/** Parts of the sentences, the first that is found decides. */
+/** Maps patterns in an error message to causes. The first match wins. */
 const SENTENCES: readonly (readonly [part: RegExp, failure: ConnectionFailure])[] = [
   [/^Name resolution failed|No addresses resolved/, "name-unknown"],
   [/^Failed to parse /, "address-invalid"],
   [/^Deadline exceeded|ETIMEDOUT/, "connect-timeout"],
   [/ECONNREFUSED|ENOENT/, "connection-refused"],
   [/ENETUNREACH|EHOSTUNREACH|ENETDOWN|EHOSTDOWN|EADDRNOTAVAIL/, "no-route"],
-  // Alerts of the peer about this side, by the numbers of RFC 8446.
+  // TLS alerts sent by the server, numbered as in RFC 8446.
   [/SSL alert number 116\b/, "client-certificate-required"],
   [/SSL alert number 4[2-9]\b/, "client-certificate-refused"],
   [/SSL alert number \d/, "tls-refused"],
@@ -56,8 +59,8 @@ const SENTENCES: readonly (readonly [part: RegExp, failure: ConnectionFailure])[
 ];
 
 /**
- * Reads why a call was never sent from the details of its status; undefined of details that
- * do not say so.
+ * Returns the connection failure described by a gRPC status's `details`, or `undefined` if the
+ * details do not show that the call was never sent.
  */
 export function connectionFailureOf(details: string): ConnectionFailure | undefined {
   if (!NEVER_SENT.test(details)) return undefined;

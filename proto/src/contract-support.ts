@@ -10,7 +10,7 @@ type OrUndefined<Members> = { [Name in keyof Members]: Members[Name] | undefined
  * older programs still compile. Reading one does not yield `undefined`, because a decoded or created
  * message has every field.
  *
- * Inferring through a mapped type keeps the `?` and removes the `undefined`, which no modifier does.
+ * No type modifier keeps the `?` while removing `undefined`, so this infers through a mapped type.
  * A mapped type such as `Pick` restores the `undefined`: apply it to `Required<Message>`.
  */
 export type Added<Members> = Partial<Members> extends OrUndefined<infer Read> ? Read : never;
@@ -27,7 +27,7 @@ type DeepPartial<T> = T extends bigint
           ? { $case: T["$case"]; value?: DeepPartial<T["value"]> }
           : { [Name in keyof T]?: DeepPartial<T[Name]> };
 
-/** The functions of a message. `encode` treats a missing field as its default, at any depth. */
+/** Encodes, decodes and creates one message type. `encode` treats a missing field as its default, at any depth. */
 export interface MessageFns<Message> {
   encode(message: Message, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): Message;
@@ -35,7 +35,7 @@ export interface MessageFns<Message> {
   fromPartial(object: DeepPartial<Message>): Message;
 }
 
-/** The definition of a method, in the form that grpc-js takes. */
+/** The definition of one RPC, in the form that grpc-js expects. */
 export interface ServiceMethod<Path, Request, Response, IsStream> {
   readonly path: Path;
   readonly requestStream: false;
@@ -46,7 +46,7 @@ export interface ServiceMethod<Path, Request, Response, IsStream> {
   readonly responseDeserialize: (value: Buffer) => Response;
 }
 
-/** The class of a service's client. */
+/** The constructor of a service's gRPC client. */
 export interface ClientClass<Client, Service> {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): Client;
   service: Service;

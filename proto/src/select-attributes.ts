@@ -1,6 +1,6 @@
 import type { GetSessionRequest } from "./gen/contract.js";
 
-/** Selects the attributes that a GetSession asks for: all, where it names no key and no prefix. */
+/** Filters attributes by a GetSession request's keys and prefix. Returns all if it sets neither. */
 export function selectAttributes(
   attributes: Map<string, string>,
   { attributeKeys: keys, attributePrefix: prefix }: GetSessionRequest,

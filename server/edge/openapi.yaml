@@ -2,12 +2,12 @@ openapi: 3.1.0
 info:
   title: Coatcheck edge
   version: "1"
-  description: Answers about sessions from the SDK's cache. A proxy may pass me, logout and the keys on to users, each by its exact path. The other operations are for proxies and services alone.
+  description: Validates sessions for reverse proxies and services, using the SDK's cache. A proxy may expose /v1/me, /v1/logout and /.well-known/jwks.json to users, each by its exact path. Never expose the other operations to users.
 paths:
   /v1/auth/{rule}:
     get:
       operationId: authorize
-      description: Forward-auth. The proxy sends the headers of its client's request, with any method and without a body.
+      description: Decides whether a proxy may forward a request (forward-auth). The proxy sends the original request's headers, with any HTTP method and no body.
       security: &user [{ cookie: [] }, { bearer: [] }, {}]
       parameters:
         - &rule {
@@ -15,73 +15,93 @@ paths:
             in: path,
             required: true,
             schema: &text { type: string },
-            description: A rule of the edge's file.,
+            description: The name of a rule in the edge's configuration file.,
           }
         - {
             name: X-Forwarded-Method,
             in: header,
             required: true,
             schema: *text,
-            description: The client's method.,
+            description: The HTTP method of the original request.,
           }
         - {
             name: X-Forwarded-Host,
             in: header,
             schema: *text,
-            description: The client's Host. It is compared with Origin.,
+            description: The Host header of the original request. The CSRF check compares it with Origin.,
           }
         - {
             name: X-Forwarded-For,
             in: header,
             schema: *text,
-            description: The last address is taken for the client's.,
+            description: The edge uses the last address in this list as the client's IP address.,
           }
         - {
             name: X-Forwarded-Uri,
             in: header,
             schema: *text,
-            description: The client's target. It chooses nothing.,
+            description: The path and query of the original request. The edge never uses it to select a rule.,
           }
       responses:
         "400": { description: X-Forwarded-Uri does not begin with a slash. }
         "200":
-          description: The request may go on. Every x-session header is there, percent-encoded, and empty where there is nothing to say.
+          description: The proxy may forward the request. Every x-session header is present and percent-encoded, and is empty if it has no value.
           headers:
-            x-session-id: { schema: *text, description: The public id. }
-            x-session-subject: { schema: *text, description: The user. }
-            x-session-tenant: { schema: *text, description: The tenant. }
+            x-session-id: { schema: *text, description: The public session id. }
+            x-session-subject:
+              { schema: *text, description: The user's id. Empty if the user is not logged in. }
+            x-session-tenant: { schema: *text, description: The tenant that owns the session. }
             x-session-client:
-              { schema: *text, description: The application that created the session. }
-            x-session-aal: { schema: *text, description: The assurance level from 0 to 3. }
+              {
+                schema: *text,
+                description: The id of the application that the session was created for.,
+              }
+            x-session-aal:
+              { schema: *text, description: The authenticator assurance level from 0 to 3. }
             x-session-amr:
               {
                 schema: *text,
-                description: The methods of authentication with commas between them.,
+                description: A comma-separated list of the authentication methods used.,
               }
-            x-session-auth-time: { schema: *text, description: Its time in seconds since 1970. }
-            x-session-actor: { schema: *text, description: The party that acts for the user. }
+            x-session-auth-time:
+              {
+                schema: *text,
+                description: The time of the user's last authentication in Unix seconds.,
+              }
+            x-session-actor:
+              {
+                schema: *text,
+                description: The party that acts on the user's behalf during impersonation.,
+              }
             x-session-attributes:
-              { schema: *text, description: The rule's attributes as a query string. }
-            x-session-assertion: { schema: *text, description: A JWT if the rule has an audience. }
+              {
+                schema: *text,
+                description: The session attributes that the rule lists. They are encoded as a query string.,
+              }
+            x-session-assertion:
+              {
+                schema: *text,
+                description: A signed JWT that describes the session. Empty unless the rule has an audience.,
+              }
             set-cookie:
               {
                 schema: *text,
-                description: For the client with any status. Each is repeated as x-coatcheck-cookie-1 to -4.,
+                description: Cookies that the proxy must forward to the client with any status. Each is also sent in one of the headers x-coatcheck-cookie-1 to x-coatcheck-cookie-4.,
               }
         "401": &unauthorized
-          description: The user has to log in.
+          description: The request has no valid session, so the user must log in.
           content:
             application/json:
               schema: &refusal { $ref: "#/components/schemas/Refusal" }
               example: { code: no-token, message: Please log in. }
         "403": &forbidden
-          description: The session does not meet the rule, or another site sent the request.
+          description: The session does not meet the rule's requirements, or the request failed the CSRF check.
           content:
             application/json:
               schema: *refusal
               example: { code: authentication-too-old, message: Please confirm who you are. }
         "503": &unavailable
-          description: Nobody could say, or there is no such rule. It is no logout. See Retry-After.
+          description: The edge could not check the session, or the rule does not exist. Do not log the user out; retry after the delay in Retry-After.
           content:
             application/json:
               schema: *refusal
@@ -96,7 +116,7 @@ paths:
       description: Validates a token for a service that has no proxy in front of it.
       parameters: [*rule]
       requestBody:
-        description: The token, and the device that presented it. At most 16 KiB.
+        description: The token and the device that presented it. The body is limited to 16 KiB.
         required: true
         content:
           application/json:
@@ -108,7 +128,7 @@ paths:
             example: { token: cc1_…, ip_address: 203.0.113.7 }
       responses:
         "200": &answer
-          description: The session meets the rule. It is null where it is optional and there is none.
+          description: The request meets the rule. The session field is null if the rule makes a session optional and the request has no valid one.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Answer" }
@@ -123,7 +143,7 @@ paths:
                     amr: [pwd],
                     attributes: {},
                   }
-        "400": { description: The body is not as described. }
+        "400": { description: The body does not match the schema or exceeds 16 KiB. }
         "413": { description: The body is larger than 1 MiB. The connection is closed. }
         "401": *unauthorized
         "403": *forbidden
@@ -131,32 +151,32 @@ paths:
   /v1/me/{rule}:
     get:
       operationId: me
-      description: Tells a user who they are. It hands out no assertion.
+      description: Returns the current user's session. The response never includes a signed assertion.
       security: *user
       parameters: [*rule]
       responses: { "200": *answer, "401": *unauthorized, "403": *forbidden, "503": *unavailable }
   /v1/logout/{rule}:
     post:
       operationId: logout
-      description: Ends the session and clears its cookie. The rule's requirements need not be met.
+      description: Revokes the session and clears its cookie, even if the session does not meet the rule's requirements.
       security: *user
       parameters: [*rule]
       responses:
-        "204": { description: There is no session any more. }
+        "204": { description: The session was revoked or the request had no active session. }
         "403": *forbidden
         "503": *unavailable
   /.well-known/jwks.json:
     get:
       operationId: keys
-      description: Lists the public keys of assertions.
+      description: Returns the public keys for verifying signed assertions.
       responses:
         "200": { description: A JWK Set (RFC 7517). }
   /healthz:
     get:
       operationId: health
-      description: Says that the process answers, whether or not it reaches the authority.
+      description: Checks that the edge process is running. It succeeds even if the authority is unreachable.
       responses:
-        "200": { description: It does. }
+        "200": { description: The edge is running. }
 components:
   securitySchemes:
     cookie: { type: apiKey, in: cookie, name: __Host-session }
@@ -164,7 +184,7 @@ components:
   schemas:
     Refusal:
       type: object
-      description: Forward-auth repeats it in the header x-coatcheck-refusal.
+      description: Explains why a request was rejected. /v1/auth also returns it in the x-coatcheck-refusal header.
       required: [code, message]
       properties: { code: *text, message: *text }
     Answer:
@@ -177,11 +197,16 @@ components:
           required: [sid, tenant, client_id, aal, amr, attributes]
           properties:
             sid: *text
-            sub: { type: string, description: Absent for a visitor's session. }
+            sub:
+              { type: string, description: The user's id. It is omitted for an anonymous session. }
             tenant: *text
             client_id: *text
             aal: { type: integer }
             amr: { type: array, items: *text }
-            auth_time: { type: integer, description: Seconds since 1970. }
+            auth_time:
+              {
+                type: integer,
+                description: The time of the user's last authentication in Unix seconds.,
+              }
             act: { type: object, properties: { sub: *text } }
             attributes: { type: object, additionalProperties: *text }

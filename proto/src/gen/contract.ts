@@ -16,42 +16,32 @@ import * as coatcheck_v1_revocation_service from "./coatcheck/v1/revocation_serv
 import * as google_rpc_error_details from "./google/rpc/error_details.js";
 
 /**
- * A place in the revocation log of one partition.
+ * A position in one partition's revocation log.
  *
- * Revisions are comparable inside one partition only, first by generation, then
- * by sequence. Two partitions order nothing between them.
+ * Compare revisions by generation, then by sequence. Revisions of different partitions cannot be
+ * compared.
  */
 export interface Revision {
-  /**
-   * The partition, 0 to 15. It is also written in the first two characters of
-   * every session id.
-   */
+  /** The partition, from 0 to 15. Every session id begins with its partition as two hex digits. */
   partition: number;
   /**
-   * The number of the partition's history. It grows whenever Redis restarted,
-   * failed over or was restored, because an acknowledged write may then be gone.
+   * Identifies an unbroken timeline of the log. It increases whenever Redis may have lost
+   * acknowledged writes, such as after a restart, failover or restore.
    */
   generation: bigint;
-  /**
-   * The number of events that the generation had when this revision was made.
-   * 0 is the state before its first event.
-   */
+  /** The event's number within the generation. 0 is the position before the first event. */
   sequence: bigint;
 }
 export const Revision = coatcheck_v1_revision.Revision as MessageFns<Revision>;
 
 /**
- * A stretch of one partition's log without a hole: every event after
- * `from_exclusive` up to and including `through` was in the message, or was
- * left out because the receiver may not see it.
+ * A gapless section of one partition's log. The enclosing message contains every event in the
+ * range, except those of tenants that the client is not watching.
  */
 export interface Range {
-  /** The stretch starts right after this revision. */
+  /** The range starts immediately after this revision. */
   fromExclusive: Revision | undefined;
-  /**
-   * The last revision of the stretch. Equal to `from_exclusive` where nothing
-   * happened.
-   */
+  /** The last revision in the range. It equals `from_exclusive` if the range is empty. */
   through: Revision | undefined;
 }
 export const Range = coatcheck_v1_revision.Range as MessageFns<Range>;
@@ -165,127 +155,105 @@ export interface Timestamp {
 }
 export const Timestamp = google_protobuf_timestamp.Timestamp as MessageFns<Timestamp>;
 
-/**
- * A session: the coat behind the counter. The token is the ticket and is not in
- * here.
- */
+/** The record of one login or visit. It does not contain the session's token. */
 export interface Session {
   /**
-   * Public handle: two hex digits of the partition and 22 random base62
-   * characters. Safe to log, useless as a credential, never reused.
+   * The public id: the partition as two hex digits, then 22 random base62 characters. It is safe to
+   * log, cannot be used to authenticate, and is never reused.
    */
   sessionId: string;
-  /** The tenant the session belongs to. It never changes. */
+  /** The tenant that owns the session. It never changes. */
   tenantId: string;
-  /**
-   * The subject that the session is for. Empty for an anonymous session. It
-   * never changes.
-   */
+  /** The user that the session belongs to, or empty for an anonymous session. It never changes. */
   subject: string;
-  /** The state, which says if the session can be used. */
+  /** Whether the session is active, revoked or expired. */
   state: coatcheck_v1_session.SessionState;
   /**
-   * The time of its creation, by the store's clock. A recovered session keeps that
-   * of the one it took over from.
+   * When the session was created, by the store's clock. A recovered session inherits this time from
+   * the original.
    */
   createdAt: Timestamp | undefined;
-  /**
-   * The time at which the subject last proved who they are, as the issuer said.
-   * Absent where the issuer did not say.
-   */
+  /** When the user last authenticated. Unset if the login service did not report it. */
   authenticatedAt: Timestamp | undefined;
-  /** The last recorded use. At most one touch interval behind the real one. */
+  /** The last recorded activity. It can lag by up to the policy's touch interval. */
   lastSeenAt: Timestamp | undefined;
-  /**
-   * The time at which the session ends if it is not used. Absent where the
-   * policy has no idle timeout.
-   */
+  /** When the session expires without further activity. Unset if it has no idle timeout. */
   idleExpiresAt: Timestamp | undefined;
-  /** The time at which the session ends however much it is used. */
+  /** When the session expires regardless of activity. */
   absoluteExpiresAt: Timestamp | undefined;
-  /** The last change of the session's facts. A touch is not a change. */
+  /** When UpdateSession last changed the session, or else when it was created. */
   updatedAt: Timestamp | undefined;
-  /** Starts at 1 and grows by one with every change of the facts. */
+  /** Starts at 1 and increases by one with each change to the session's data. */
   version: bigint;
-  /** The policy the session was created under. */
+  /** The policy that the session was created under. */
   policy: string;
-  /** The application that asked for the session. */
+  /** The application that the session was created for. */
   clientId: string;
-  /** The service and instance that created it. */
+  /** The service and instance that created the session. */
   origin: string;
-  /** The device it was created on, as the issuer described it. */
+  /** The device that the session was created on. */
   device: Device | undefined;
-  /** The parts of the device that a validation compares. */
+  /** Which device fields a validation compares with the request's `binding`. */
   bindingPolicy: BindingPolicy | undefined;
-  /** Authenticator assurance level, 0 (not stated) to 3. */
+  /** The authenticator assurance level, from 0 (not stated) to 3. */
   aal: number;
-  /** Authentication methods, as in RFC 8176. */
+  /** The authentication methods used, as in RFC 8176. */
   amr: string[];
-  /**
-   * The party that acts for the subject (impersonation, support), empty where
-   * nobody does.
-   */
+  /** The party that acts on the user's behalf, such as a support agent, if any. */
   actor: string;
-  /** Small facts of the application, at most 8 KiB in total. */
+  /** Application data: at most 64 entries and 8 KiB in total. */
   attributes: Map<string, string>;
-  /** The anonymous or recovered session this one took over from. */
+  /** The id of the session that this one replaced through a login or a recovery. */
   replacesSessionId: string;
-  /** The end of the session. Absent while it is ACTIVE. */
+  /** When and why the session ended. Unset while it is ACTIVE. */
   ended: SessionEnd | undefined;
 }
 export const Session = coatcheck_v1_session.Session as MessageFns<Session>;
 
 export { Session_AttributesEntry } from "./coatcheck/v1/session.js";
 
-/**
- * The device a session lives on. All fields are what the issuer said; nothing
- * is derived from the connection.
- */
+/** The user's device, as reported by the login service. Nothing is derived from the gRPC connection. */
 export interface Device {
-  /** A stable identifier of the device, at most 128 bytes. */
+  /** A stable device identifier, at most 128 bytes. */
   id: string;
-  /** A name for people, at most 256 bytes. */
+  /** A display name, at most 256 bytes. */
   name: string;
-  /** The address of the device, at most 64 bytes. */
+  /** The device's IP address, at most 64 bytes. */
   ipAddress: string;
-  /** The user agent, at most 512 bytes. */
+  /** The device's user agent, at most 512 bytes. */
   userAgent: string;
 }
 export const Device = coatcheck_v1_session.Device as MessageFns<Device>;
 
-/** The parts of the device that a validation with a `binding` compares. */
+/** How a validation compares the request's `binding` with the session's device. */
 export interface BindingPolicy extends Added<{
-  /** The leading bits of an IPv4 address that are compared, at most 32; 0: all. */
+  /** How many leading bits of an IPv4 address to compare, up to 32. 0 means all. */
   ipPrefixV4: number;
-  /** The leading bits of an IPv6 address that are compared, at most 128; 0: all. */
+  /** How many leading bits of an IPv6 address to compare, up to 128. 0 means all. */
   ipPrefixV6: number;
 }> {
   /**
-   * The comparison of the address. One address has many texts: they are read, so
-   * that `::ffff:203.0.113.7` is 203.0.113.7, upper case is lower case, and a
-   * zone is passed over. A text that is no address is compared as text, and is
-   * never the same as an address.
+   * How to treat a different IP address. Addresses are parsed first: `::ffff:203.0.113.7` equals
+   * 203.0.113.7, and letter case and zone are ignored. An unparsable value is compared as a string
+   * and never equals a valid address.
    */
   ipAddress: coatcheck_v1_session.BindingMode;
-  /** The comparison of the user agent. */
+  /** How to treat a different user agent. */
   userAgent: coatcheck_v1_session.BindingMode;
-  /** The comparison of the device id. */
+  /** How to treat a different device id. */
   deviceId: coatcheck_v1_session.BindingMode;
 }
 export const BindingPolicy = coatcheck_v1_session.BindingPolicy as MessageFns<BindingPolicy>;
 
-/** The end of a session: its reason, its time and its author. */
+/** When and why a session ended. */
 export interface SessionEnd {
-  /**
-   * The reason of the revocation. UNSPECIFIED where a clock ended the session, or
-   * no reason was given.
-   */
+  /** Why the session was revoked. UNSPECIFIED if it expired or no reason was given. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** The time of the end, by the store's clock. */
+  /** When the session ended, by the store's clock. */
   at: Timestamp | undefined;
-  /** The kind of party that ended it. */
+  /** Who initiated the revocation. */
   initiatingEntity: coatcheck_v1_session.InitiatingEntity;
-  /** A sentence for the user, as the revoker wrote it. */
+  /** The message for the user that was sent with the revocation. */
   reasonUser: string;
 }
 export const SessionEnd = coatcheck_v1_session.SessionEnd as MessageFns<SessionEnd>;
@@ -483,41 +451,39 @@ export const Status = google_rpc_status.Status as MessageFns<Status>;
 
 /** The session to create. */
 export interface CreateSessionRequest {
-  /** Required, at most 128 bytes. */
+  /** Required. The tenant that will own the session. */
   tenantId: string;
   /**
-   * The subject that the session is for, at most 256 bytes. Empty creates an
-   * anonymous session, and its token is as valid as any. Take care that a login
-   * whose subject is missing does not end here: refuse it before the call, and
-   * let whoever wants an anonymous session say so.
+   * The user that the session is for. An empty subject creates an anonymous session with a valid
+   * token, so reject a login that lacks a user id before making this call.
    */
   subject: string;
-  /** Name of a configured policy. Empty is "default". */
+  /** The name of a configured policy. Empty selects "default". */
   policy: string;
-  /** The application that asks, at most 128 bytes. */
+  /** The application that the session is for, at most 128 bytes. */
   clientId: string;
-  /** The device the session will live on. */
+  /** The user's device. */
   device: Device | undefined;
-  /** The service and instance that create it, at most 128 bytes. */
+  /** The service and instance that create the session, at most 128 bytes. */
   origin: string;
-  /** Authenticator assurance level, 0 (not stated) to 3. */
+  /** The authenticator assurance level, from 0 (not stated) to 3. */
   aal: number;
-  /** Authentication methods, at most 16 of at most 32 characters. */
+  /** The authentication methods used: at most 16, each up to 32 characters. */
   amr: string[];
-  /** The time at which the subject proved who they are. Not in the future. */
+  /** When the user authenticated. It must not be in the future. */
   authenticatedAt: Timestamp | undefined;
-  /** Small facts of the application, at most 8 KiB in total. */
+  /** Application data: at most 64 entries and 8 KiB in total. */
   attributes: Map<string, string>;
-  /** The party that acts for the subject, at most 256 bytes. */
+  /** The party that acts on the user's behalf, such as a support agent. At most 256 bytes. */
   actor: string;
   /** Idempotency key. */
   requestId: string;
   /**
-   * 32 random bytes known to the caller alone. With it, and only with it, a
-   * repeat is handed the same token. It is never stored.
+   * 32 random bytes known only to the caller and never stored. A retry receives the same token only
+   * if it sends the same secret.
    */
   retrySecret: Buffer;
-  /** A shorter life than the policy gives. */
+  /** Shortens the policy's timeouts for this session. */
   lifetime?: SessionLifetime | undefined;
 }
 export const CreateSessionRequest = coatcheck_v1_session_service.CreateSessionRequest as MessageFns<CreateSessionRequest>;
@@ -525,18 +491,18 @@ export const CreateSessionRequest = coatcheck_v1_session_service.CreateSessionRe
 export { CreateSessionRequest_AttributesEntry } from "./coatcheck/v1/session_service.js";
 
 /**
- * A shorter life for one session than its policy gives. Nothing here makes it
- * longer: of each two times the shorter one holds, and the session says which.
- * An authority of before does not know of it and gives what the policy does.
+ * Shortens the policy's timeouts for one session. It cannot extend them, and the returned session
+ * shows the resulting deadlines. An older authority that does not support this message applies the
+ * policy unchanged.
  */
 export interface SessionLifetime {
-  /** The longest time between two uses, at least a second. */
+  /** The session expires after this long without activity. At least one second. */
   idleTimeout: Duration | undefined;
-  /** The longest life however much it is used, at least a second. */
+  /** The session expires after this long regardless of activity. At least one second. */
   absoluteTimeout: Duration | undefined;
   /**
-   * The end at the latest, by the authority's clock, such as that of the login at
-   * an identity provider. In the future.
+   * The latest time at which the session may expire, such as the end of the login at an identity
+   * provider. It must be in the future by the authority's clock.
    */
   notAfter: Timestamp | undefined;
 }
@@ -546,341 +512,320 @@ export const SessionLifetime = coatcheck_v1_session_service.SessionLifetime as M
 export interface CreateSessionResponse {
   /** The new session. */
   session: Session | undefined;
-  /** The bearer secret. Shown here and never again. */
+  /** The secret bearer token. It cannot be read back later. */
   token: string;
-  /** A single-use secret for RecoverSession, where the policy allows recovery. */
+  /** A single-use secret for RecoverSession. Empty unless the policy allows recovery. */
   recoveryToken: string;
   /**
-   * The sessions that had to go so that this one fits. Where the subject had far
-   * more than its limit, what was above the limit ended before, and is told by
-   * its events alone.
+   * The ids of sessions revoked to enforce the session limit. If the subject was already far above
+   * the limit, the excess is revoked first and reported only in the revocation log.
    */
   evicted: string[];
-  /** The head of the log when the session was created. */
+  /** The newest revision of the partition's log when the session was created. */
   revision: Revision | undefined;
 }
 export const CreateSessionResponse = coatcheck_v1_session_service.CreateSessionResponse as MessageFns<CreateSessionResponse>;
 
 /**
- * The device that presents a token, to be compared with the session's as far as
- * the session's binding policy says. A field that is enforced and missing here
- * is a mismatch.
+ * The device that presented a token. It is compared with the session's device according to the
+ * session's `binding_policy`. Omitting an enforced field counts as a mismatch.
  */
 export interface Binding {
-  /** The address the request came from. */
+  /** The IP address that the user's request came from. */
   ipAddress: string;
-  /** The user agent of the request. */
+  /** The user agent of the user's request. */
   userAgent: string;
-  /** The device id of the request. */
+  /** The device id in the user's request. */
   deviceId: string;
 }
 export const Binding = coatcheck_v1_session_service.Binding as MessageFns<Binding>;
 
 /**
- * The conditions that a session must meet beyond being alive. All of them must
- * hold, and a fact that is not known does not hold.
+ * Authentication requirements, all of which must be met. A requirement fails if the session lacks
+ * the data to check it.
  */
 export interface Requirements {
-  /** The least assurance level, 0 to 3. */
+  /** The minimum authenticator assurance level, from 0 to 3. */
   minAal: number;
-  /** The greatest age of the authentication. */
+  /** The maximum time since the user authenticated. */
   maxAuthAge: Duration | undefined;
-  /** Methods that must all have been used. */
+  /** The user must have used all of these authentication methods. */
   requiredAmr: string[];
 }
 export const Requirements = coatcheck_v1_session_service.Requirements as MessageFns<Requirements>;
 
 /**
- * A session that a caller follows for as long as a connection lives, named so that
- * no rotation of its token takes the name away.
+ * Identifies a session without its token, so that a long-lived connection can keep checking it
+ * across periodic token rotations.
  */
 export interface FollowedSession {
-  /** Required. */
+  /** Required. The session to check. */
   sessionId: string;
-  /** Required: the `token_family` of the last VALID answer. */
+  /** Required. The `token_family` from the last VALID response. */
   tokenFamily: Revision | undefined;
 }
 export const FollowedSession = coatcheck_v1_session_service.FollowedSession as MessageFns<FollowedSession>;
 
-/** The tenants among which the session of a token is looked for. */
+/** The tenants in which to look for a token's session. */
 export interface AnyTenant {
-  /** At most 64, each one the caller's own; none means all that the caller has. */
+  /** At most 64 of the caller's tenants. Empty means all of them. */
   tenantIds: string[];
 }
 export const AnyTenant = coatcheck_v1_session_service.AnyTenant as MessageFns<AnyTenant>;
 
 /** The token to validate. */
 export interface ValidateSessionRequest {
-  /**
-   * Required, but empty with `any_tenant`. A token of another tenant is
-   * NOT_FOUND.
-   */
+  /** The session's tenant. Set either this or `any_tenant`. A token of another tenant is NOT_FOUND. */
   tenantId: string;
-  /** The token as the user presented it. Empty where `followed` is given. */
+  /** The token as the user presented it. It must be empty if `followed` is set. */
   token: string;
-  /** Says if this counts as a use. */
+  /** Whether this validation counts as session activity. */
   touch: coatcheck_v1_session_service.TouchMode;
-  /**
-   * If there are any, the session's client id must be among them; otherwise
-   * NOT_FOUND. At most 16.
-   */
+  /** At most 16 client ids. If any are given, a session with a different client id is NOT_FOUND. */
   audienceClientIds: string[];
   /** The device that presented the token. */
   binding: Binding | undefined;
-  /** The conditions that the session must meet. */
+  /** The authentication requirements that the session must meet. */
   requirements: Requirements | undefined;
   /**
-   * A revision the caller has seen. The answer is at least as new, or the call
-   * fails UNAVAILABLE with reason BEHIND.
+   * Requires a result at least as recent as this revision. Otherwise the call fails with
+   * UNAVAILABLE and the reason BEHIND.
    */
   minRevision: Revision | undefined;
   /**
-   * Asks about a followed session instead of a token, with PEEK alone. VALID
-   * where it is live and its token family is still this one; otherwise its end,
-   * or ROTATED, also where its family is not known. A session of another tenant
-   * is NOT_FOUND.
+   * Checks a session by id instead of by token, and requires TOUCH_MODE_PEEK. The outcome is
+   * ROTATED if the session is active but its token family has changed or is unknown. Other outcomes
+   * are as for a token.
    */
   followed?: FollowedSession | undefined;
   /**
-   * In place of `tenant_id`, for a caller that learns the tenant from the
-   * answer. It costs one more read of the store. Not with `followed`, and not in
-   * a batch.
+   * Replaces `tenant_id` if the caller does not know the tenant, at the cost of one extra store
+   * read. It is not allowed with `followed` or in a batch.
    */
   anyTenant?: AnyTenant | undefined;
 }
 export const ValidateSessionRequest = coatcheck_v1_session_service.ValidateSessionRequest as MessageFns<ValidateSessionRequest>;
 
-/** The answer for one token. */
+/** The result of validating one token. */
 export interface ValidateSessionResponse {
-  /** The answer. */
+  /** Whether the token is valid and, if not, why. */
   outcome: coatcheck_v1_session.ValidationOutcome;
   /**
-   * The session, only if the outcome is VALID. Never with `followed`: whoever
-   * names an id alone is told that it lives, and not whose it is.
+   * The session, if the outcome is VALID. It is never set for a `followed` request, because an id
+   * alone must not reveal the session's owner.
    */
   session: Session | undefined;
   /**
-   * The head of the partition's log that the answer was computed at. A cache
-   * that has applied a later event covering the session must not keep it.
+   * The log revision at which this result was computed. Do not cache the result if you have applied
+   * a later event that affects the session.
    */
   asOf: Revision | undefined;
-  /** The revision the session was issued at. A cutoff above it ends the session. */
+  /**
+   * The log revision at which the session was issued. An event with a higher `cutoff` revokes the
+   * session if it targets it.
+   */
   issued: Revision | undefined;
   /**
-   * The time for which the answer stays true if nothing happens: the least of
-   * what is left of the idle timeout, the absolute timeout and a rotation's
-   * grace.
+   * The time until the token expires without further activity: the earliest of the idle deadline,
+   * the absolute deadline and the end of a rotation's grace period.
    */
   validFor: Duration | undefined;
   /**
-   * The token is a previous one in its grace period: rotate again to get the
-   * current one.
+   * True if the token was replaced but is still in its grace period. A PERIODIC rotation with it
+   * returns the current token.
    */
   superseded: boolean;
-  /** The time since the subject proved who they are. Absent where not known. */
+  /** The time since the user authenticated. Unset if unknown. */
   authenticationAge: Duration | undefined;
-  /** True if the answer may be kept. */
+  /** True if the client may cache this result. */
   cacheable: boolean;
   /**
-   * The staleness bound L of the deployment: how long after its request was
-   * sent this answer may be used without a newer Sync.
+   * The staleness bound: how long this result may be used without a newer SyncRevocations, counted
+   * from when the request was sent.
    */
   maxStaleness: Duration | undefined;
-  /** The end of the session, where it has one. */
+  /** When and why the session ended, if it has. */
   ended: SessionEnd | undefined;
-  /** The fields of `binding` that differ where the policy only warns. */
+  /** The fields of `binding` that differ from the session's device and are in WARN mode. */
   bindingWarnings: string[];
   /**
-   * Only if VALID: the token family, named by the revision of the session's last
-   * rotation that was not PERIODIC, or of its creation before the first. Absent
-   * where it is not known: the session, or its token, was made by a version of
-   * before.
+   * The value to send in `FollowedSession`: the revision of the session's last non-periodic
+   * rotation, or else of its creation. Set only if the outcome is VALID, and unset if an older
+   * server version issued the session or token.
    */
   tokenFamily?: Revision | undefined;
   /**
-   * Only with `followed` and EXPIRED_IDLE: the time for which the session can
-   * still be recovered. Absent where it cannot.
+   * How much longer the session can be recovered. Set only for a `followed` request with the
+   * outcome EXPIRED_IDLE, if recovery is possible.
    */
   recoverableFor?: Duration | undefined;
 }
 export const ValidateSessionResponse = coatcheck_v1_session_service.ValidateSessionResponse as MessageFns<ValidateSessionResponse>;
 
-/** Tokens to validate. */
+/** The tokens to validate. */
 export interface BatchValidateSessionsRequest {
-  /** At most 256. */
+  /** The validations to perform, at most 256. */
   items: ValidateSessionRequest[];
 }
 export const BatchValidateSessionsRequest = coatcheck_v1_session_service.BatchValidateSessionsRequest as MessageFns<BatchValidateSessionsRequest>;
 
-/** The answers, in the order of the items. */
+/** The results of a batch of validations. */
 export interface BatchValidateSessionsResponse {
-  /** As many as there were items. */
+  /** One result per item, in request order. */
   items: BatchValidateSessionsResponse_Item[];
 }
 export const BatchValidateSessionsResponse = coatcheck_v1_session_service.BatchValidateSessionsResponse as MessageFns<BatchValidateSessionsResponse>;
 
-/** One answer for one item. */
+/** The result of one validation in the batch. */
 export interface BatchValidateSessionsResponse_Item {
-  /** Either the answer or what went wrong with this item alone. */
+  /** Each item succeeds or fails independently of the others. */
   result:
-    /** The answer. */
+    /** The validation result. */
     | { $case: "response"; value: ValidateSessionResponse }
-    /** The error of this item. */
+    /** The error, if this item failed. */
     | { $case: "status"; value: Status }
     | undefined;
 }
 export const BatchValidateSessionsResponse_Item = coatcheck_v1_session_service.BatchValidateSessionsResponse_Item as MessageFns<BatchValidateSessionsResponse_Item>;
 
-/** Uses to record. */
+/** The session activity to record. */
 export interface TouchSessionsRequest {
-  /** At most 1,000. */
+  /** The sessions that were used, at most 1,000. */
   items: TouchSessionsRequest_Item[];
 }
 export const TouchSessionsRequest = coatcheck_v1_session_service.TouchSessionsRequest as MessageFns<TouchSessionsRequest>;
 
-/** One use. */
+/** The latest activity of one session. */
 export interface TouchSessionsRequest_Item extends Added<{
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
 }> {
   /** The session that was used. */
   sessionId: string;
-  /** SHA-256 over the characters of the token that was used, 32 bytes. */
+  /** The 32-byte SHA-256 digest of the whole token string. */
   tokenSha256: Buffer;
-  /** The time since it was used. A duration, so no clock is shared. */
+  /** The time since the activity. A duration avoids comparing clocks. */
   idleFor: Duration | undefined;
 }
 export const TouchSessionsRequest_Item = coatcheck_v1_session_service.TouchSessionsRequest_Item as MessageFns<TouchSessionsRequest_Item>;
 
-/** The result of recording the uses. */
+/** The result of recording session activity. */
 export interface TouchSessionsResponse {
   /**
-   * One outcome for one item, in order: VALID where the session is live and
-   * that token belongs to it.
+   * One outcome per item, in order. VALID means that the session is active and the token belongs to
+   * it.
    */
   outcomes: coatcheck_v1_session.ValidationOutcome[];
 }
 export const TouchSessionsResponse = coatcheck_v1_session_service.TouchSessionsResponse as MessageFns<TouchSessionsResponse>;
 
-/** Refusals that a cache found since its last report. */
+/** The tokens that a client rejected from its cache since its last report. */
 export interface ReportRefusalsRequest {
-  /** Required: the tenant of all the sessions. */
+  /** Required. The tenant of all the reported sessions. */
   tenantId: string;
-  /** At most 64, and no two of one session and outcome. */
+  /** The binding mismatches, for at most 64 distinct sessions. */
   items: ReportRefusalsRequest_Item[];
-  /** The number of further refusals, of sessions that `items` had no room for. */
+  /** The number of further binding mismatches that did not fit in `items`. */
   omitted: number;
-  /** The routine refusals. */
+  /** The totals of all other rejections, by outcome. */
   counts: ReportRefusalsRequest_OutcomeCount[];
 }
 export const ReportRefusalsRequest = coatcheck_v1_session_service.ReportRefusalsRequest as MessageFns<ReportRefusalsRequest>;
 
-/** The refusals of one session with one outcome. */
+/** The binding mismatches of one session. They are written to the audit trail. */
 export interface ReportRefusalsRequest_Item {
-  /** The session whose token was presented. */
+  /** The session whose token was rejected. */
   sessionId: string;
   /**
-   * BINDING_MISMATCH, which is how a stolen token looks. The other refusals
-   * are routine, and are told as numbers.
+   * Must be BINDING_MISMATCH, which can indicate a stolen token. Report other outcomes in
+   * `counts`.
    */
   outcome: coatcheck_v1_session.ValidationOutcome;
-  /** The number of refusals, 1 to 1,000,000. */
+  /** The number of rejections, from 1 to 1,000,000. */
   count: number;
-  /**
-   * The fields of the binding that are enforced and differed: `ip_address`,
-   * `user_agent`, `device_id`.
-   */
+  /** The enforced fields that differed: any of `ip_address`, `user_agent` and `device_id`. */
   bindingFields: string[];
 }
 export const ReportRefusalsRequest_Item = coatcheck_v1_session_service.ReportRefusalsRequest_Item as MessageFns<ReportRefusalsRequest_Item>;
 
-/**
- * The refusals of all sessions with one outcome. They are counted, and leave
- * no entry in the audit trail.
- */
+/** The total rejections with one outcome. They appear in metrics but not in the audit trail. */
 export interface ReportRefusalsRequest_OutcomeCount {
-  /** Neither VALID nor BINDING_MISMATCH, and each once. */
+  /** Any outcome except VALID and BINDING_MISMATCH. Each may appear only once. */
   outcome: coatcheck_v1_session.ValidationOutcome;
-  /** The number of them, 1 to 1,000,000. */
+  /** The number of rejections, from 1 to 1,000,000. */
   count: number;
 }
 export const ReportRefusalsRequest_OutcomeCount = coatcheck_v1_session_service.ReportRefusalsRequest_OutcomeCount as MessageFns<ReportRefusalsRequest_OutcomeCount>;
 
-/** The refusals were taken. */
+/** Acknowledges the report. */
 export interface ReportRefusalsResponse {
 }
 export const ReportRefusalsResponse = coatcheck_v1_session_service.ReportRefusalsResponse as MessageFns<ReportRefusalsResponse>;
 
 /** The session to read. */
 export interface GetSessionRequest extends Added<{
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
   /**
-   * Only the attributes with these keys, at most 64, and those of
-   * `attribute_prefix`. Without either: all.
+   * The keys of the attributes to return, at most 64. If this and `attribute_prefix` are both
+   * empty, all attributes are returned.
    */
   attributeKeys: string[];
   /**
-   * Only the attributes whose keys begin with this, such as the category
-   * "ui_state/", and those of `attribute_keys`. At most 128 bytes.
+   * Returns the attributes whose keys have this prefix, such as "ui_state/", in addition to
+   * `attribute_keys`. At most 128 bytes.
    */
   attributePrefix: string;
-  /** True if the earlier versions of the attributes are wanted too. */
+  /** Also returns earlier versions of the attributes. */
   includeHistory: boolean;
 }> {
-  /** Required. */
+  /** Required. The session to read. */
   sessionId: string;
-  /**
-   * The subject that the session must be for, at most 256 bytes; otherwise
-   * NOT_FOUND. Present and empty: it must be anonymous. Only with `tenant_id`.
-   */
+  /** If set, a session of another subject is NOT_FOUND. */
   subject?: string | undefined;
 }
 export const GetSessionRequest = coatcheck_v1_session_service.GetSessionRequest as MessageFns<GetSessionRequest>;
 
-/** The session. */
+/** The requested session. */
 export interface GetSessionResponse {
-  /** The session, with `ended` where it has ended. */
+  /** The session. Its `ended` field is set if it has ended. */
   session: Session | undefined;
-  /** Present with `include_history`, unless the authority knows of no history. */
+  /**
+   * Earlier attribute versions, if `include_history` was set and the authority's version supports
+   * it.
+   */
   history?: AttributeHistory | undefined;
-  /** The extent of its use. ListAuditEvents has its timeline. */
+  /** The session's age and activity count. ListAuditEvents returns its timeline. */
   usage?: SessionUsage | undefined;
 }
 export const GetSessionResponse = coatcheck_v1_session_service.GetSessionResponse as MessageFns<GetSessionResponse>;
 
-/** The extent to which a session was used. */
+/** How long and how often a session was used. */
 export interface SessionUsage {
-  /** The time from its creation to now, or to its end. */
+  /** The time from the session's creation until its end, or until now if it is active. */
   age: Duration | undefined;
   /**
-   * The uses that were written. A use is written at most once in the touch interval
-   * of the policy, so there were at least as many.
+   * How many times activity was recorded. This is a lower bound on requests, because activity is
+   * recorded at most once per touch interval of the policy.
    */
   recordedUses: bigint;
 }
 export const SessionUsage = coatcheck_v1_session_service.SessionUsage as MessageFns<SessionUsage>;
 
-/** The attributes that a session had before its last updates. */
+/** Earlier versions of a session's attributes. */
 export interface AttributeHistory {
-  /** Newest first, as many as the policy's `history_versions` at most. */
+  /** The versions, newest first, up to the policy's `history_versions`. */
   entries: AttributeHistory_Entry[];
 }
 export const AttributeHistory = coatcheck_v1_session_service.AttributeHistory as MessageFns<AttributeHistory>;
 
 /** The attributes that one update replaced. */
 export interface AttributeHistory_Entry {
-  /** The version of the session just before that update. */
+  /** The session's version just before the update. */
   version: bigint;
-  /** The `updated_at` of that version. */
+  /** The session's `updated_at` at that version. */
   updatedAt: Timestamp | undefined;
-  /** Filtered as those of the session are. */
+  /** The attributes at that version, filtered by `attribute_keys` and `attribute_prefix`. */
   attributes: Map<string, string>;
 }
 export const AttributeHistory_Entry = coatcheck_v1_session_service.AttributeHistory_Entry as MessageFns<AttributeHistory_Entry>;
@@ -889,190 +834,166 @@ export { AttributeHistory_Entry_AttributesEntry } from "./coatcheck/v1/session_s
 
 /** The subject whose sessions to list. */
 export interface ListSessionsRequest extends Added<{
-  /** Only those on the device with this id, at most 128 bytes. Empty: on any. */
+  /** Lists only the sessions on this device. At most 128 bytes. */
   deviceId: string;
 }> {
-  /** Required. */
+  /** Required. The subject's tenant. */
   tenantId: string;
-  /** Required: anonymous sessions are in no index. */
+  /** Required. Anonymous sessions cannot be listed. */
   subject: string;
-  /** At most 500; 0 is 50. A page may be shorter and still not be the last. */
+  /** The page size, at most 500. 0 means 50. A shorter page is not necessarily the last. */
   pageSize: number;
-  /** The `next_page_token` of the page before. */
+  /** The previous page's `next_page_token`. */
   pageToken: string;
 }
 export const ListSessionsRequest = coatcheck_v1_session_service.ListSessionsRequest as MessageFns<ListSessionsRequest>;
 
-/** A page of live sessions. */
+/** A page of active sessions. */
 export interface ListSessionsResponse {
-  /** Oldest first. */
+  /** The sessions, oldest first. */
   sessions: Session[];
-  /** Empty on the last page. */
+  /** The next page's token, empty on the last page. */
   nextPageToken: string;
 }
 export const ListSessionsResponse = coatcheck_v1_session_service.ListSessionsResponse as MessageFns<ListSessionsResponse>;
 
-/** The session to change, and the attributes. */
+/** The attribute changes to apply to a session. */
 export interface UpdateSessionRequest extends Added<{
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
   /**
-   * In place of `session_id`, where the caller relies on `tenant_id`, which is
-   * then required, and on `subject`: an authority that compares neither refuses
-   * the call.
+   * Replaces `session_id` so that an older authority rejects the call instead of ignoring the
+   * `tenant_id` and `subject` checks. Requires `tenant_id`.
    */
   ownedSessionId: string;
 }> {
-  /** Required, unless `owned_session_id` is given. */
+  /** The session to update. Set either this or `owned_session_id`. */
   sessionId: string;
-  /** Attributes to set. */
+  /** The attributes to add or overwrite. */
   set: Map<string, string>;
-  /** Attributes to remove. Not one that is also set. */
+  /** The keys of the attributes to remove. A key must not also be in `set`. */
   remove: string[];
-  /** If given, the session must be at this version; otherwise ABORTED. */
+  /** If set, the call fails with ABORTED unless the session has this version. */
   expectedVersion?: bigint | undefined;
   /**
-   * True if caches must forget what they hold of the session. Without it they
-   * may show the old attributes until they next ask.
+   * If true, caches are notified to drop the session. Otherwise they may serve the old attributes
+   * until they next revalidate it.
    */
   invalidateCaches: boolean;
   /** Idempotency key. */
   requestId: string;
-  /**
-   * The subject that the session must be for, at most 256 bytes; otherwise
-   * NOT_FOUND. Present and empty: it must be anonymous. Only with `tenant_id`.
-   */
+  /** If set, a session of another subject is NOT_FOUND. */
   subject?: string | undefined;
 }
 export const UpdateSessionRequest = coatcheck_v1_session_service.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
 
 export { UpdateSessionRequest_SetEntry } from "./coatcheck/v1/session_service.js";
 
-/** The changed session. */
+/** The updated session. */
 export interface UpdateSessionResponse {
-  /** The session after the change. A change that changes nothing writes nothing. */
+  /** The session after the update. An update that changes no attribute leaves it as it was. */
   session: Session | undefined;
-  /** The revision of the CHANGED event, or the head where there was none. */
+  /** The revision of the CHANGED event, or the log's newest revision if no event was written. */
   revision: Revision | undefined;
 }
 export const UpdateSessionResponse = coatcheck_v1_session_service.UpdateSessionResponse as MessageFns<UpdateSessionResponse>;
 
-/** The token to rotate, and the occasion. */
+/**
+ * The token to rotate. A PERIODIC rotation must not set `bind_subject`, `aal`, `amr` or
+ * `authenticated_at`.
+ */
 export interface RotateSessionRequest extends Added<{
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * the outcome is NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
   /**
-   * The policy of the new session that `bind_subject` makes. Empty: the one that
-   * the anonymous session's policy names for logins, or else that policy itself.
+   * The policy of the session that `bind_subject` creates. It defaults to the `login_policy` of the
+   * anonymous session's policy, or else to that policy itself.
    */
   policy: string;
 }> {
   /** The token as the user presented it. */
   token: string;
-  /** Required. */
+  /** Required. Why the token is rotated. */
   trigger: coatcheck_v1_session.RotationTrigger;
-  /**
-   * Binds an anonymous session to this subject: a new session with a new id.
-   * Not with PERIODIC.
-   */
+  /** Logs an anonymous session in as this subject, replacing it with a session that has a new id. */
   bindSubject: string;
-  /** The new assurance level, if it is given. Not with PERIODIC. */
+  /** If nonzero, the session's new authenticator assurance level. */
   aal: number;
-  /** The new authentication methods, if there are any. Not with PERIODIC. */
+  /** If not empty, the session's new authentication methods. */
   amr: string[];
-  /**
-   * The time at which the subject proved who they are, if it is given. Not with
-   * PERIODIC.
-   */
+  /** If set, the new time at which the user authenticated. */
   authenticatedAt: Timestamp | undefined;
   /** Idempotency key. */
   requestId: string;
-  /**
-   * A shorter life of the new session than its policy gives. Only with
-   * `bind_subject`.
-   */
+  /** Shortens the new session's timeouts. Requires `bind_subject`. */
   lifetime?: SessionLifetime | undefined;
   /**
-   * The device that the login came from. Absent: the anonymous session's. Only
-   * with `bind_subject`.
+   * The device that the user logged in from. It defaults to the anonymous session's device.
+   * Requires `bind_subject`.
    */
   device?: Device | undefined;
 }
 export const RotateSessionRequest = coatcheck_v1_session_service.RotateSessionRequest as MessageFns<RotateSessionRequest>;
 
-/** The successor. */
+/** The result of a token rotation. */
 export interface RotateSessionResponse {
-  /** VALID where a token was handed out; otherwise why not. */
+  /** VALID if a new token was issued, or else why the presented token was rejected. */
   outcome: coatcheck_v1_session.ValidationOutcome;
-  /** The session after the rotation, only if VALID. */
+  /** The session after the rotation, if the outcome is VALID. */
   session: Session | undefined;
-  /** The new bearer secret, only if VALID. */
+  /** The new bearer token, if the outcome is VALID. */
   token: string;
-  /** The new recovery token, where the policy allows recovery. */
+  /** The new recovery token, if the policy allows recovery. */
   recoveryToken: string;
   /**
-   * The time for which the presented token stays valid: the grace period of a
-   * PERIODIC rotation, otherwise zero.
+   * How long the presented token stays valid: the grace period for a PERIODIC rotation, and zero
+   * otherwise.
    */
   previousValidFor: Duration | undefined;
   /**
-   * The revision of the CHANGED event, or of the REVOKED event where reuse was
-   * detected.
+   * The revision of the CHANGED event, or of the REVOKED event if token reuse was detected. With
+   * `bind_subject`, it is the revision of the new session.
    */
   revision: Revision | undefined;
-  /**
-   * The revision of the REVOKED event of the anonymous session that was
-   * replaced.
-   */
+  /** The revision of the REVOKED event for the anonymous session that `bind_subject` replaced. */
   replacedRevision: Revision | undefined;
-  /** The end of the session, where it has one. */
+  /** When and why the session ended, if it has. */
   ended: SessionEnd | undefined;
 }
 export const RotateSessionResponse = coatcheck_v1_session_service.RotateSessionResponse as MessageFns<RotateSessionResponse>;
 
-/** The session to end, and the reason. */
+/** The session to revoke, and the reason. */
 export interface RevokeSessionRequest extends Added<{
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise it
-   * is not found. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is not found. */
   tenantId: string;
 }> {
-  /** The session, by its public id or by a token of it. */
+  /** Identifies the session by its id or by one of its tokens. */
   target:
-    /** The public id. */
+    /** The session to revoke. */
     | { $case: "sessionId"; value: string }
-    /** A current, previous or retired token of the session. */
+    /** The session's current token, or one that a recent rotation replaced. */
     | { $case: "token"; value: string }
     /**
-     * The public id, where the caller relies on `tenant_id`, which is then
-     * required, and on `subject`. An authority that compares neither finds no
-     * target and refuses the call. By `session_id` it would end anybody's.
+     * Replaces `session_id` so that an older authority rejects the call instead of ignoring the
+     * `tenant_id` and `subject` checks. Requires `tenant_id`.
      */
     | { $case: "ownedSessionId"; value: string }
     | undefined;
-  /** The reason, which is kept with the session. */
+  /** The reason to store with the revoked session. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** The kind of party that has it ended. */
+  /** Who initiated the revocation. */
   initiatingEntity: coatcheck_v1_session.InitiatingEntity;
-  /** A sentence for the record, at most 512 bytes. Never shown to the user. */
+  /** A note for the audit trail, never shown to the user. At most 512 bytes. */
   reasonAdmin: string;
-  /** A sentence for the user, at most 512 bytes. */
+  /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
-  /** The stage that the revocation must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
   /**
-   * The subject that the session must be for, at most 256 bytes; otherwise it
-   * is not found. Present and empty: it must be anonymous. Only with
-   * `tenant_id`. A page where users end their own sessions by id must send it.
+   * If set, a session of another subject is not found. Always set it when users revoke their own
+   * sessions by id.
    */
   subject?: string | undefined;
 }
@@ -1081,57 +1002,53 @@ export const RevokeSessionRequest = coatcheck_v1_session_service.RevokeSessionRe
 /** The result of the revocation. */
 export interface RevokeSessionResponse extends Added<{
   /**
-   * The session that the named one had been recovered as: it is the one that has
-   * ended, at `revision`. Empty where the named one was not recovered.
+   * If the requested session had been recovered, the id of its successor, which was revoked
+   * instead, at `revision`.
    */
   recoveredSessionId: string;
 }> {
   /**
-   * True if there is such a session, of that tenant and subject where they were
-   * given. A token with an unknown secret is not found, and changes nothing.
+   * True if the session exists and passed the ownership checks. An unknown token is not found and
+   * revokes nothing.
    */
   found: boolean;
-  /** It had been revoked before, at `revision`. */
+  /** True if the session had already been revoked, at `revision`. */
   alreadyRevoked: boolean;
   /**
-   * The revision of the REVOKED event. Where there is no record of such a
-   * session, that of a CHANGED event: a cache may hold what the store has
-   * forgotten, and asks anew. Such revocations have a rate (RATE_LIMITED).
+   * The revision of the REVOKED event. If the store has no record of the session, it is that of a
+   * CHANGED event, which makes caches drop any remaining copy. Such calls are rate-limited
+   * (RATE_LIMITED).
    */
   revision: Revision | undefined;
-  /** The stage that the revocation has reached. Never more than was confirmed. */
+  /** The propagation stage that was confirmed. */
   achieved: coatcheck_v1_session_service.Propagation;
-  /**
-   * After this long no cache can accept the session, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the session. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
 export const RevokeSessionResponse = coatcheck_v1_session_service.RevokeSessionResponse as MessageFns<RevokeSessionResponse>;
 
-/** The subject whose sessions to end. */
+/** The subject whose sessions to revoke. */
 export interface RevokeSubjectSessionsRequest {
-  /** Required. */
+  /** Required. The subject's tenant. */
   tenantId: string;
-  /** Required. */
+  /** Required. The user whose sessions to revoke. */
   subject: string;
-  /** The choice among the subject's sessions: the one to spare, or those to end. */
+  /** Narrows the revocation. If unset, all of the subject's sessions are revoked. */
   scope:
-    /** Every session but this one: "log out everywhere but here". */
+    /** Keeps this session active, for "log out of all other devices". */
     | { $case: "exceptSessionId"; value: string }
-    /** Only the sessions of this device. */
+    /** Revokes only the sessions on this device. */
     | { $case: "deviceId"; value: string }
     | undefined;
-  /** The reason, which is kept with each session. */
+  /** The reason to store with the revoked sessions. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** The kind of party that has them ended. */
+  /** Who initiated the revocation. */
   initiatingEntity: coatcheck_v1_session.InitiatingEntity;
-  /** A sentence for the record, at most 512 bytes. */
+  /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
-  /** A sentence for the user, at most 512 bytes. */
+  /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
-  /** The stage that the revocation must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
@@ -1140,136 +1057,128 @@ export const RevokeSubjectSessionsRequest = coatcheck_v1_session_service.RevokeS
 
 /** The result of the revocation. */
 export interface RevokeSubjectSessionsResponse {
-  /** About how many sessions ended. */
+  /** The approximate number of sessions revoked. */
   revokedCountEstimate: bigint;
-  /** The revision of the last event. */
+  /** The revision of the last event that the call wrote. */
   revision: Revision | undefined;
-  /** The stage that the revocation has reached. */
+  /** The propagation stage that was confirmed. */
   achieved: coatcheck_v1_session_service.Propagation;
-  /**
-   * After this long no cache can accept any of them, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
 export const RevokeSubjectSessionsResponse = coatcheck_v1_session_service.RevokeSubjectSessionsResponse as MessageFns<RevokeSubjectSessionsResponse>;
 
-/** The tenant whose sessions to end. */
+/** The tenant whose sessions to revoke. */
 export interface RevokeTenantSessionsRequest {
-  /** Required. */
+  /** Required. The tenant whose sessions to revoke. */
   tenantId: string;
-  /** Only sessions of this client. */
+  /** Revokes only sessions with this client id. */
   clientId: string;
   /**
-   * Only sessions created before this instant, by the store's clock. Not in the
+   * Revokes only sessions created before this time, by the store's clock. It must not be in the
    * future.
    */
   createdBefore: Timestamp | undefined;
-  /** Only count: the answer has `matched_estimate` and `sampled`, and nothing changes. */
+  /** Revokes nothing and returns only `matched_estimate` and `sampled`. */
   dryRun: boolean;
-  /** The reason, which is kept with each session. */
+  /** The reason to store with the revoked sessions. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** The kind of party that has them ended. */
+  /** Who initiated the revocation. */
   initiatingEntity: coatcheck_v1_session.InitiatingEntity;
-  /** A sentence for the record, at most 512 bytes. */
+  /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
-  /** A sentence for the user, at most 512 bytes. */
+  /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
-  /** The stage that the revocation must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
 }
 export const RevokeTenantSessionsRequest = coatcheck_v1_session_service.RevokeTenantSessionsRequest as MessageFns<RevokeTenantSessionsRequest>;
 
-/** The result of the revocation. OK only when every partition confirmed. */
+/** The result of the revocation, returned only if every partition confirmed it. */
 export interface RevokeTenantSessionsResponse extends Added<{
   /**
-   * True of a dry run that had too many sessions to look at each: the number is an
-   * estimate from some of them, and 0 means few or none.
+   * True if a dry run extrapolated `matched_estimate` from a sample. An estimate of 0 then means
+   * few or none.
    */
   sampled: boolean;
 }> {
-  /** About how many sessions ended, or would end. */
+  /** The approximate number of sessions revoked, or matched in a dry run. */
   matchedEstimate: bigint;
-  /** The revision of the event in each partition. */
+  /** The revision of the REVOKED event in each partition. */
   revisions: Revision[];
-  /** The stage that the revocation has reached. */
+  /** The propagation stage that was confirmed. */
   achieved: coatcheck_v1_session_service.Propagation;
-  /**
-   * After this long no cache can accept any of them, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
 export const RevokeTenantSessionsResponse = coatcheck_v1_session_service.RevokeTenantSessionsResponse as MessageFns<RevokeTenantSessionsResponse>;
 
-/** The session to recover, by its recovery token. */
+/** The session to recover, identified by its recovery token. */
 export interface RecoverSessionRequest extends Added<{
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * the outcome is NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
   /**
-   * The version whose attributes the new session begins with: the last one, or one
-   * of the history. Any other is INVALID_ARGUMENT and spends nothing. 0: the last.
+   * The version of the attributes to restore, or 0 for the latest. A version that is not retained
+   * fails with INVALID_ARGUMENT and does not consume the recovery token.
    */
   restoreVersion: bigint;
 }> {
-  /** The recovery token of a session that ended by idleness alone. */
+  /** The recovery token of a session that expired through inactivity. */
   recoveryToken: string;
-  /** Idempotency key. A repeat is handed the same tokens. */
+  /** Idempotency key. A retry returns the same tokens. */
   requestId: string;
 }
 export const RecoverSessionRequest = coatcheck_v1_session_service.RecoverSessionRequest as MessageFns<RecoverSessionRequest>;
 
-/** The recovered session. */
+/** The result of a recovery. */
 export interface RecoverSessionResponse extends Added<{
-  /** The new recovery token, only if VALID. The presented one is spent. */
+  /** The new recovery token, if the outcome is VALID. It replaces the presented one. */
   recoveryToken: string;
-  /** The sessions that had to go so that this one fits, as in CreateSession. */
+  /** The ids of sessions revoked to enforce the session limit. */
   evicted: string[];
   /**
-   * The `restore_version` that was applied, only if VALID. An authority that knows
-   * of no history says 0, and has taken the last attributes.
+   * The `restore_version` that was applied, if the outcome is VALID. An older authority without
+   * attribute history returns 0 and restores the latest attributes.
    */
   restoredVersion: bigint;
 }> {
   /**
-   * VALID where the session was recovered; a refusal is an answer too. ROTATED:
-   * it was recovered a moment ago. Later the presented token has been in other
-   * hands: REVOKED, and what it bought has ended, TOKEN_REUSE.
+   * VALID if the session was recovered, or else why not. Reusing a recovery token within 30 s
+   * returns ROTATED. Later reuse suggests theft: it returns REVOKED and revokes the recovered
+   * session with TOKEN_REUSE.
    */
   outcome: coatcheck_v1_session.ValidationOutcome;
   /**
-   * The new session, only if VALID. It has the attributes of the old one, whose id
-   * is in `replaces_session_id`, and its `created_at`, `authenticated_at` and
-   * `absolute_expires_at`: nobody has proved anything since.
+   * The new session, if the outcome is VALID. The user has not authenticated again, so it inherits
+   * `created_at`, `authenticated_at` and `absolute_expires_at` along with the attributes.
+   * `replaces_session_id` identifies the old session.
    */
   session: Session | undefined;
-  /** The new bearer secret, only if VALID. */
+  /** The new bearer token, if the outcome is VALID. */
   token: string;
-  /** The revision of the REVOKED event of the old session, only if VALID. */
+  /** The revision of the old session's REVOKED event, if the outcome is VALID. */
   revision: Revision | undefined;
-  /** The end of the old session, where it cannot be recovered and has one. */
+  /** When and why the old session ended, if it cannot be recovered. */
   ended?: SessionEnd | undefined;
 }
 export const RecoverSessionResponse = coatcheck_v1_session_service.RecoverSessionResponse as MessageFns<RecoverSessionResponse>;
 
-/** A session of another store. */
+/** A session to import from another session store. */
 export interface ForeignSession {
-  /** Its id there, 16 to 512 bytes. A secret: only digests of it are stored. */
+  /**
+   * The session's id in the source store, 16 to 512 bytes. It is a secret, so only its digests are
+   * stored.
+   */
   foreignId: string;
   /**
-   * Required: the session that it becomes, without `tenant_id`, `request_id` and
-   * `retry_secret`. `lifetime` has the deadlines of the other store.
+   * Required. The session to create, without `tenant_id`, `request_id` and `retry_secret`. Put the
+   * source store's timeouts in `lifetime`.
    */
   session: CreateSessionRequest | undefined;
   /**
-   * The end unless it is used before, by the authority's clock. It needs
+   * When the session expires without further activity, by the authority's clock. Requires
    * `session.lifetime.idle_timeout`.
    */
   idleExpiresAt: Timestamp | undefined;
@@ -1278,45 +1187,45 @@ export const ForeignSession = coatcheck_v1_session_service.ForeignSession as Mes
 
 /** The sessions to import. */
 export interface ImportSessionsRequest {
-  /** Required, at most 128 bytes. */
+  /** Required. The tenant that will own the sessions. */
   tenantId: string;
-  /** At most 64. Each is answered as if it were alone. */
+  /** The sessions, at most 64. Each succeeds or fails independently. */
   items: ForeignSession[];
-  /** Writes nothing. Limits on the number of sessions are not looked at. */
+  /** Writes nothing and does not check limits on the number of sessions. */
   dryRun: boolean;
 }
 export const ImportSessionsRequest = coatcheck_v1_session_service.ImportSessionsRequest as MessageFns<ImportSessionsRequest>;
 
-/** The answer for one foreign session. */
+/** The result for one item of ImportSessions. */
 export interface ImportResult {
-  /** UNSPECIFIED where there is an error. */
+  /** What happened to the session. UNSPECIFIED if `error` is set. */
   outcome: coatcheck_v1_session_service.ImportOutcome;
-  /** Its id here, if IMPORTED or PRESENT. One that has ENDED may have one. */
+  /** The Coatcheck session id. Set for IMPORTED and PRESENT, and sometimes for ENDED. */
   sessionId: string;
-  /** The failure of this item. Sending it again is always safe. */
+  /** The error, if this item failed. Retrying the item is always safe. */
   error: Status | undefined;
   /**
-   * True, if IMPORTED or MISSING, where its policy ends it sooner than the old store
-   * would, should it not be used.
+   * For IMPORTED and MISSING, true if the policy would expire the idle session sooner than the
+   * source store.
    */
   shortened: boolean;
 }
 export const ImportResult = coatcheck_v1_session_service.ImportResult as MessageFns<ImportResult>;
 
-/** The answers to an import. */
+/** The results of an import. */
 export interface ImportSessionsResponse {
-  /** One for each item, in order. */
+  /** One result per item, in request order. */
   results: ImportResult[];
 }
 export const ImportSessionsResponse = coatcheck_v1_session_service.ImportSessionsResponse as MessageFns<ImportSessionsResponse>;
 
-/** The old id to exchange. */
+/** Identifies the imported session to issue a token for. */
 export interface ExchangeSessionRequest {
-  /** Required. An id that was imported for another tenant is NOT_FOUND. */
+  /** Required. A session that was imported for another tenant is NOT_FOUND. */
   tenantId: string;
-  /** The session's id in the store that it was imported from. */
+  /** The session's id in the source store. */
   foreignId: string;
-  /** Idempotency key. A repeat is handed the same tokens. */
+  /** Idempotency key. A retry returns the same tokens. */
   requestId: string;
 }
 export const ExchangeSessionRequest = coatcheck_v1_session_service.ExchangeSessionRequest as MessageFns<ExchangeSessionRequest>;
@@ -1324,30 +1233,30 @@ export const ExchangeSessionRequest = coatcheck_v1_session_service.ExchangeSessi
 /** The first token of an imported session. */
 export interface ExchangeSessionResponse {
   /**
-   * The answer of the rotation. All who ask within the policy's rotation grace
-   * are handed the same token. For 30 s after that the outcome is ROTATED; later
-   * the old id has been in other hands, and the session ends, TOKEN_REUSE.
+   * The rotation result, which contains the token. All exchanges within the policy's rotation grace
+   * period return the same token. For 30 s after that the outcome is ROTATED. A later exchange
+   * suggests theft and revokes the session with TOKEN_REUSE.
    */
   rotation: RotateSessionResponse | undefined;
-  /** The session that the old id stands for. Empty where there is none. */
+  /** The Coatcheck id of the imported session. Empty if none was imported. */
   sessionId: string;
 }
 export const ExchangeSessionResponse = coatcheck_v1_session_service.ExchangeSessionResponse as MessageFns<ExchangeSessionResponse>;
 
-/** The old id whose user has logged out. A repeat changes nothing. */
+/** Identifies a session whose user logged out in the source store. The call is idempotent. */
 export interface RevokeImportedSessionRequest {
-  /** Required, at most 128 bytes. */
+  /** Required. The tenant that the session is imported into. */
   tenantId: string;
-  /** The session's id in the store that it is imported from. */
+  /** The session's id in the source store. */
   foreignId: string;
 }
 export const RevokeImportedSessionRequest = coatcheck_v1_session_service.RevokeImportedSessionRequest as MessageFns<RevokeImportedSessionRequest>;
 
-/** The end of an imported session. */
+/** The result of revoking an imported session. */
 export interface RevokeImportedSessionResponse {
-  /** The answer of the revocation. Absent where nothing was imported. */
+  /** The result of the revocation. Unset if no session was imported under that id. */
   revocation: RevokeSessionResponse | undefined;
-  /** The session that the old id stands for. Empty where there is none. */
+  /** The Coatcheck id of the imported session. Empty if none was imported. */
   sessionId: string;
 }
 export const RevokeImportedSessionResponse = coatcheck_v1_session_service.RevokeImportedSessionResponse as MessageFns<RevokeImportedSessionResponse>;
@@ -1399,105 +1308,103 @@ export interface SessionServiceServer extends grpc.UntypedServiceImplementation,
 }
 
 /**
- * The life of a session.
+ * Creates, validates, updates and revokes sessions.
  *
- * Expected answers come in-band with status OK: an expired session is an answer,
- * not a failed call. UNAUTHENTICATED and PERMISSION_DENIED speak of the calling
- * service only. Every failed call carries `google.rpc.ErrorInfo` with a reason
- * of `ErrorReason`.
+ * An invalid token is not an error: the call returns OK with an outcome such as REVOKED.
+ * UNAUTHENTICATED and PERMISSION_DENIED always refer to the calling service. A failed call carries
+ * a `google.rpc.ErrorInfo` with an `ErrorReason`.
  *
- * Mutations take a `request_id`, at most 64 printable ASCII characters. A repeat
- * with the same id and arguments within ten minutes changes nothing and is
- * handed the first result, the same token included. Empty means no idempotency.
+ * A `request_id` of up to 64 printable ASCII characters makes a mutation idempotent. For ten
+ * minutes, a retry with the same id and arguments changes nothing and returns the first result,
+ * including its token. An empty id disables this.
  *
- * A call that names a session by its id or token may name the session's tenant
- * too, and some its subject. They are preconditions: a session that belongs to
- * another tenant or subject is answered in every way as one that does not
- * exist, also to a repeat. Without them a caller reaches every session of its
- * own tenants, whose id is no secret: always send what you know.
+ * When a request identifies a session by id or token, `tenant_id` and `subject` are ownership
+ * checks. If either does not match, the session is treated as nonexistent, even on a retry. Session
+ * ids are not secret, and without these checks a call can reach any session in the caller's
+ * tenants, so send both whenever you can. `subject` requires `tenant_id`, and an explicitly empty
+ * `subject` matches only anonymous sessions.
+ *
+ * In every request, a tenant id is at most 128 bytes and a subject at most 256 bytes.
  */
 export interface SessionServiceClient extends grpc.Client {
-  /** Creates a session and hands out its token, the only time it is shown. */
+  /** Creates a session and returns its token, which cannot be read back later. */
   createSession(request: CreateSessionRequest, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   createSession(request: CreateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   createSession(request: CreateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
-  /**
-   * Says whether a token may be used and, unless told otherwise, records the
-   * use. One atomic step.
-   */
+  /** Checks a token and, by default, records activity on its session in the same atomic step. */
   validateSession(request: ValidateSessionRequest, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
   validateSession(request: ValidateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
   validateSession(request: ValidateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
-  /** Validates up to 256 tokens. Each item is answered as if it were alone. */
+  /** Validates up to 256 tokens, each independently of the others. */
   batchValidateSessions(request: BatchValidateSessionsRequest, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
   batchValidateSessions(request: BatchValidateSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
   batchValidateSessions(request: BatchValidateSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
-  /** Records uses that were answered from caches, up to 1,000. */
+  /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions(request: TouchSessionsRequest, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   touchSessions(request: TouchSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   touchSessions(request: TouchSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Reports refusals that caches found, so that they leave a trace here too.
-   * Never a use.
+   * Reports tokens that a client rejected from its cache, for the audit trail and metrics. It does
+   * not count as session activity.
    */
   reportRefusals(request: ReportRefusalsRequest, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
   reportRefusals(request: ReportRefusalsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
   reportRefusals(request: ReportRefusalsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
-  /** Reads one session, live or ended. NOT_FOUND once its record is gone. */
+  /** Returns an active or ended session. Fails with NOT_FOUND once its record is deleted. */
   getSession(request: GetSessionRequest, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
   getSession(request: GetSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
   getSession(request: GetSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
-  /** Lists the live sessions of a subject, oldest first. */
+  /** Lists a subject's active sessions, oldest first. */
   listSessions(request: ListSessionsRequest, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
   listSessions(request: ListSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
   listSessions(request: ListSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
-  /** Changes the attributes of a live session. */
+  /** Changes the attributes of an active session. */
   updateSession(request: UpdateSessionRequest, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   updateSession(request: UpdateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   updateSession(request: UpdateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Replaces the token. The session keeps its id and absolute deadline, except
-   * where an anonymous session is bound to a subject.
+   * Replaces a session's token. The session keeps its id and absolute deadline, unless
+   * `bind_subject` replaces an anonymous session with a new one.
    */
   rotateSession(request: RotateSessionRequest, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
   rotateSession(request: RotateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
   rotateSession(request: RotateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
-  /** Ends one session for good. */
+  /** Revokes one session permanently. */
   revokeSession(request: RevokeSessionRequest, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
   revokeSession(request: RevokeSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
   revokeSession(request: RevokeSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
-  /** Ends the sessions of a subject, all or those of one device. */
+  /** Revokes a user's sessions: all, all but one, or those on one device. */
   revokeSubjectSessions(request: RevokeSubjectSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeSubjectSessions(request: RevokeSubjectSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeSubjectSessions(request: RevokeSubjectSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  /** Ends the sessions of a tenant. */
+  /** Revokes all or some of a tenant's sessions. */
   revokeTenantSessions(request: RevokeTenantSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeTenantSessions(request: RevokeTenantSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeTenantSessions(request: RevokeTenantSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Continues a session that ended by idleness alone as a new one, once, within
-   * the recovery window of its policy.
+   * Continues an idle-expired session as a new session. It works once, within the policy's recovery
+   * window.
    */
   recoverSession(request: RecoverSessionRequest, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
   recoverSession(request: RecoverSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
   recoverSession(request: RecoverSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Takes over up to 64 sessions of another store, each once however often it is
-   * asked. They have no token until ExchangeSession hands it out.
+   * Imports up to 64 sessions from another session store. The call is idempotent. An imported
+   * session has no token until ExchangeSession issues one.
    */
   importSessions(request: ImportSessionsRequest, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   importSessions(request: ImportSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   importSessions(request: ImportSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Hands out the first token of an imported session, for its old id. It is a
-   * PERIODIC rotation in which that id takes the place of the presented token.
+   * Exchanges a session's id from the source store for its first Coatcheck token. This is a
+   * PERIODIC rotation in which that id acts as the presented token.
    */
   exchangeSession(request: ExchangeSessionRequest, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   exchangeSession(request: ExchangeSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   exchangeSession(request: ExchangeSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Passes on a logout in the other store: ends the session of an old id,
-   * exchanged or not, and one that an import brings within the next hour.
+   * Forwards a logout from the source store. It revokes the session imported under that id, whether
+   * or not it was exchanged. If none was imported yet, it blocks the import for one hour.
    */
   revokeImportedSession(request: RevokeImportedSessionRequest, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
   revokeImportedSession(request: RevokeImportedSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
@@ -1505,173 +1412,173 @@ export interface SessionServiceClient extends grpc.Client {
 }
 export const SessionServiceClient = coatcheck_v1_session_service.SessionServiceClient as ClientClass<SessionServiceClient, SessionServiceService>;
 
-/** The period and the tenant to tell of. */
+/** Selects the period and the tenant to report on. */
 export interface GetStatsRequest extends Added<{
   /**
-   * The days (UTC) of the period, of which the last is today; at most 31. 0: no
-   * period, and the answer needs no store.
+   * The number of UTC days to report, ending today. At most 31. With 0, the call returns only the
+   * instance's counters and does not need the store.
    */
   days: number;
   /**
-   * Only of this tenant; needs `days`. The answer then says nothing of the replica,
-   * which serves others too. Empty: all, for a caller of every tenant.
+   * Limits the statistics to one tenant and omits the instance's counters, which span tenants.
+   * Requires `days`. Empty requires access to all tenants.
    */
   tenantId: string;
 }> {
 }
 export const GetStatsRequest = coatcheck_v1_admin_service.GetStatsRequest as MessageFns<GetStatsRequest>;
 
-/** Counters of this replica since it started, and gauges of now. */
+/** The instance's counters since startup, and statistics for the requested period. */
 export interface GetStatsResponse extends Added<{
   /**
-   * The sessions without a written end now, where a period was asked for. One that
-   * can still be recovered has not ended.
+   * The current number of sessions not yet recorded as ended, including recoverable ones. Requires
+   * `days`.
    */
   activeSessions: bigint;
-  /** Each day of it, oldest first. */
+  /** The statistics for each day of the period, oldest first. */
   days: PeriodStats[];
 }> {
   /** The server's version. */
   serverVersion: string;
-  /** "memory" or "redis". */
+  /** The store type: "memory" or "redis". */
   store: string;
-  /** The time since the replica started. */
+  /** The time since this instance started. */
   uptime: Duration | undefined;
-  /** Answers by outcome, of ValidateSession and of each item of a batch. */
+  /** The number of validations by outcome, including batch items. */
   outcomes: OutcomeCount[];
-  /** Sessions created. */
+  /** How many sessions this instance created. */
   sessionsCreated: bigint;
-  /** Events appended to the log by calls to this replica. */
+  /** How many events this instance appended to the revocation log. */
   eventsAppended: bigint;
-  /** Streams open now. */
+  /** The number of open watch streams. */
   watchers: number;
-  /** Sync calls answered. */
+  /** The number of SyncRevocations calls served. */
   syncs: bigint;
-  /** The heads as this replica last read them. */
+  /** The newest revision that this instance has read from each partition. */
   heads: Revision[];
-  /** The staleness bound L. */
+  /** The staleness bound: how long a cache may accept a revoked session. */
   maxStaleness: Duration | undefined;
-  /** The deployment. */
+  /** Identifies the deployment. */
   deploymentId: string;
-  /** The incident mode as this replica acts on it. Absent where none is running. */
+  /** The incident mode that this instance is applying, if any. */
   incident: IncidentMode | undefined;
-  /** The whole period, of all replicas. Absent where none was asked for. */
+  /** The totals for the period, across all instances. Requires `days`. */
   period?: PeriodStats | undefined;
 }
 export const GetStatsResponse = coatcheck_v1_admin_service.GetStatsResponse as MessageFns<GetStatsResponse>;
 
-/** The sessions of a day, or of several. */
+/** Session statistics for one or more days. */
 export interface PeriodStats {
-  /** The beginning of the first day, by the store's clock. */
+  /** The start of the first day, by the store's clock. */
   from: Timestamp | undefined;
-  /** Sessions created, by a login or a recovery too. */
+  /** The number of sessions created, including by login or recovery. */
   created: bigint;
-  /** Creations that the limit of a subject, a device or the tenant refused. */
+  /** The number of sessions rejected by a subject, device or tenant session limit. */
   rejected: bigint;
   /**
-   * Sessions whose end was written, each once: those of the next three fields, and
-   * those whose record was gone by then.
+   * The number of sessions recorded as ended: revoked, expired, or already deleted when their end
+   * was recorded.
    */
   ended: bigint;
-  /** Those that were revoked. */
+  /** The number of revoked sessions, by reason. */
   revoked: PeriodStats_Revoked[];
-  /** Those that were not used in time, and not recovered. */
+  /** How many sessions expired through inactivity and were not recovered. */
   expiredIdle: bigint;
-  /** Those that reached their absolute deadline. */
+  /** How many sessions reached their absolute deadline. */
   expiredAbsolute: bigint;
   /**
-   * The most sessions at once. Never too few: within one hour, the peaks of the
-   * partitions are added although they may have been at different instants.
+   * An upper bound on the peak number of concurrent sessions. It adds up the partitions' peaks
+   * within each hour, which may not have coincided.
    */
   peakSessions: bigint;
-  /** An estimate of the different subjects that got a session (HyperLogLog). */
+  /** A HyperLogLog estimate of how many distinct subjects received a session. */
   uniqueSubjects: bigint;
   /**
-   * The mean time from creation to end, without sessions that were REPLACED and so
-   * go on. Absent where none ended.
+   * The mean lifetime of ended sessions, excluding those replaced by a login or recovery. Unset if
+   * none ended.
    */
   averageDuration: Duration | undefined;
-  /** The histogram of these times. */
+  /** A histogram of the session lifetimes in `average_duration`. */
   durations: PeriodStats_Bucket[];
   /**
-   * True if something of the tenant may be missing: more tenants came than have
-   * statistics of their own.
+   * True if this tenant's numbers may be incomplete, because there were too many tenants to track
+   * separately.
    */
   partial: boolean;
 }
 export const PeriodStats = coatcheck_v1_admin_service.PeriodStats as MessageFns<PeriodStats>;
 
-/** The sessions that were revoked for one reason. */
+/** The number of sessions revoked for one reason. */
 export interface PeriodStats_Revoked {
-  /** The reason. */
+  /** The revocation reason. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** Their number. */
+  /** The number of sessions revoked for this reason. */
   count: bigint;
 }
 export const PeriodStats_Revoked = coatcheck_v1_admin_service.PeriodStats_Revoked as MessageFns<PeriodStats_Revoked>;
 
-/** The sessions that lasted longer than those of the bucket before. */
+/** One histogram bucket of session lifetimes. Buckets are not cumulative. */
 export interface PeriodStats_Bucket {
-  /** The longest of them, in whole seconds. Absent in the last bucket. */
+  /** The bucket's inclusive upper bound, in whole seconds. Unset for the last bucket. */
   upTo: Duration | undefined;
-  /** Their number. */
+  /** The number of sessions in this bucket. */
   count: bigint;
 }
 export const PeriodStats_Bucket = coatcheck_v1_admin_service.PeriodStats_Bucket as MessageFns<PeriodStats_Bucket>;
 
-/** Nothing to say. */
+/** ReapSessions takes no arguments. */
 export interface ReapSessionsRequest {
 }
 export const ReapSessionsRequest = coatcheck_v1_admin_service.ReapSessionsRequest as MessageFns<ReapSessionsRequest>;
 
-/** The result of a round of the reaper. */
+/** The result of one round of expiry and cleanup. */
 export interface ReapSessionsResponse {
-  /** The records that were deleted while the call lasted, by any replica. */
+  /** The number of session records that any authority instance deleted during the call. */
   removed: bigint;
-  /** True if more was due than one round looks at. */
+  /** True if more sessions are due than one round can process. */
   more: boolean;
 }
 export const ReapSessionsResponse = coatcheck_v1_admin_service.ReapSessionsResponse as MessageFns<ReapSessionsResponse>;
 
-/** A deployment that is tightened for a time. */
+/** The temporary restrictions that SetIncidentMode has put in effect. */
 export interface IncidentMode {
-  /** The staleness bound that is granted. Zero where caches may not answer. */
+  /** The staleness bound in effect. Zero if caching is disabled. */
   maxStaleness: Duration | undefined;
-  /** True while no cache may answer. */
+  /** True if clients must not serve validations from their caches. */
   stopCaching: boolean;
-  /** True while no session may be created. */
+  /** True if session creation is blocked. */
   stopCreating: boolean;
-  /** The time until it ends. */
+  /** The time until the incident mode ends. */
   remaining: Duration | undefined;
 }
 export const IncidentMode = coatcheck_v1_admin_service.IncidentMode as MessageFns<IncidentMode>;
 
-/** The number of times that an outcome was answered. */
+/** The number of validations with one outcome. */
 export interface OutcomeCount {
-  /** The outcome. */
+  /** The validation outcome. */
   outcome: coatcheck_v1_session.ValidationOutcome;
-  /** The number of answers with that outcome. */
+  /** The number of validations with this outcome. */
   count: bigint;
 }
 export const OutcomeCount = coatcheck_v1_admin_service.OutcomeCount as MessageFns<OutcomeCount>;
 
-/** The events of the audit trail to read. */
+/** Selects the audit events to return. */
 export interface ListAuditEventsRequest {
-  /** Only of this tenant. */
+  /** Returns only this tenant's events. */
   tenantId: string;
-  /** Only of this subject. */
+  /** Returns only this subject's events. */
   subject: string;
-  /** Only of this session. */
+  /** Returns only this session's events. */
   sessionId: string;
-  /** Not before this instant, by the store's clock. */
+  /** Returns only events at or after this time, by the store's clock. */
   since: Timestamp | undefined;
-  /** At most 500; 0 is 50. */
+  /** The page size, at most 500. 0 means 50. */
   pageSize: number;
-  /** The `next_page_token` of the page before. */
+  /** The previous page's `next_page_token`. */
   pageToken: string;
   /**
-   * Not older than this: it needs no clock that is shared with the store. Not
-   * together with `since`.
+   * Returns only events no older than this. It cannot be combined with `since`, and does not depend
+   * on the caller's clock.
    */
   maxAge?: Duration | undefined;
 }
@@ -1680,281 +1587,270 @@ export const ListAuditEventsRequest = coatcheck_v1_admin_service.ListAuditEvents
 /** A page of the audit trail. */
 export interface ListAuditEventsResponse {
   /**
-   * Newest first. A page looks at a bounded part of the trail: it may be short, even empty, and not
-   * the last.
+   * The events, newest first. Each call scans a limited part of the trail, so a short or empty page
+   * is not necessarily the last.
    */
   events: AuditEvent[];
-  /** Empty on the last page, and on no other. */
+  /** The next page's token, empty only on the last page. */
   nextPageToken: string;
 }
 export const ListAuditEventsResponse = coatcheck_v1_admin_service.ListAuditEventsResponse as MessageFns<ListAuditEventsResponse>;
 
-/** One thing that somebody did or tried to do. */
+/** One action or rejected attempt in the audit trail. */
 export interface AuditEvent extends Added<{
-  /** The service and instance that CreateSession named as the origin. */
+  /** The `origin` that was passed to CreateSession. */
   origin: string;
 }> {
   /** Identifies the event. */
   eventId: string;
-  /** The time of the event, by the store's clock. */
+  /** When the event happened, by the store's clock. */
   at: Timestamp | undefined;
   /**
-   * The full method name. "reassertion": a replica of the authority said again what
-   * its store had lost in a failover. "expiry": a session expired for good, as
-   * `reason_admin` says: EXPIRED_IDLE or EXPIRED_ABSOLUTE.
+   * The full gRPC method name, or one of two special values. "reassertion" means that an authority
+   * instance replayed a revocation lost in a Redis failover. "expiry" means that a session expired
+   * and cannot be recovered; `reason_admin` is then EXPIRED_IDLE or EXPIRED_ABSOLUTE.
    */
   method: string;
-  /** The calling service. */
+  /** The name of the calling service. */
   caller: string;
-  /** The tenant. */
+  /** The affected tenant, if any. */
   tenantId: string;
-  /** The subject. */
+  /** The affected subject, if any. */
   subject: string;
-  /** The session. */
+  /** The affected session, if any. */
   sessionId: string;
-  /** The reason for which a session was revoked. */
+  /** Why the session was revoked, if this is a revocation. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** The kind of party that had it revoked. */
+  /** Who initiated the revocation. */
   initiatingEntity: coatcheck_v1_session.InitiatingEntity;
-  /** The sentence for the record. */
+  /** The caller's note for the audit trail, or details added by the authority. */
   reasonAdmin: string;
-  /** The event's place in the revocation log, where it has one. */
+  /** The event's position in the revocation log, if it has one. */
   revision: Revision | undefined;
-  /** The status the call was answered with, as a gRPC code. */
+  /** The gRPC status code that the call returned. */
   statusCode: number;
 }
 export const AuditEvent = coatcheck_v1_admin_service.AuditEvent as MessageFns<AuditEvent>;
 
-/** The page to read. */
+/** Selects a page of caching clients. */
 export interface ListWatchersRequest extends Added<{
-  /**
-   * The most watchers on the page. 0 means 4000, which is also the most: as many as
-   * fit into 4 MB.
-   */
+  /** The page size, at most 4,000 so that a response fits in 4 MB. 0 means 4,000. */
   pageSize: number;
-  /** next_page_token of the page before; empty for the first. */
+  /** The previous page's `next_page_token`. */
   pageToken: string;
 }> {
 }
 export const ListWatchersRequest = coatcheck_v1_admin_service.ListWatchersRequest as MessageFns<ListWatchersRequest>;
 
-/** The watchers of this replica. */
+/** A page of this authority instance's caching clients. */
 export interface ListWatchersResponse extends Added<{
-  /** The token that asks for the next page; empty on the last. */
+  /** The next page's token, empty on the last page. */
   nextPageToken: string;
-  /** The number of watchers on all pages now. */
+  /** The current number of entries across all pages. */
   totalSize: number;
 }> {
-  /** One for each open stream, the oldest first, and then each instance that synced lately. */
+  /**
+   * One entry per open stream, oldest first, followed by clients without a stream that called
+   * SyncRevocations recently.
+   */
   watchers: Watcher[];
 }
 export const ListWatchersResponse = coatcheck_v1_admin_service.ListWatchersResponse as MessageFns<ListWatchersResponse>;
 
-/** One subscriber. */
+/** A caching client that follows the revocation log. */
 export interface Watcher extends Added<{
-  /**
-   * The configured caller that it is an instance of: the names above are what it says of
-   * itself.
-   */
+  /** The caller that the client authenticated as. Unlike `client_name`, it is not self-reported. */
   caller: string;
 }> {
-  /** The name that the client gave itself. */
+  /** The name that the client reported. */
   clientName: string;
-  /** The id of the process among those of that name. */
+  /** Distinguishes processes with the same `client_name`. */
   instanceId: string;
-  /** The version of its library. */
+  /** The version of the client library. */
   sdkVersion: string;
-  /** The revision that it has reached in each partition. */
+  /** The revision that the client has reached in each partition. */
   position: Revision[];
-  /** The number of events it is behind, over all partitions. */
+  /** How many events the client is behind, summed over all partitions. */
   lagEvents: bigint;
-  /** The time since its last Sync. */
+  /** The time since the client last called SyncRevocations on this instance. */
   lastSyncAge: Duration | undefined;
-  /** True if it has a stream open. */
+  /** True if the client has a watch stream open to this instance. */
   streaming: boolean;
-  /** True if any of its call sites accepts stale answers. */
+  /** True if any call site accepts cached results older than the staleness bound. */
   staleAllowed: boolean;
-  /** The number of stale answers it has accepted. */
+  /** How many results older than the staleness bound the client has accepted. */
   staleAccepts: bigint;
 }
 export const Watcher = coatcheck_v1_admin_service.Watcher as MessageFns<Watcher>;
 
-/** The facts known of the sessions to find. All of it must hold. */
+/** The search filters. A session must match every filter that is set. */
 export interface FindSessionsRequest {
-  /** Only of this tenant. Empty: of any, for a caller of every tenant. */
+  /** The tenant to search. Empty requires access to all tenants. */
   tenantId: string;
-  /** Only of this client. */
+  /** Matches sessions with this client id. */
   clientId: string;
-  /** Only on the device with this id. */
+  /** Matches sessions with this device id. */
   deviceId: string;
-  /** Only on a device with this address, as the issuer wrote it. */
+  /** Matches sessions whose device has this IP address, compared as a string. */
   ipAddress: string;
-  /** Only created by this service and instance. */
+  /** Matches sessions created with this `origin`. */
   origin: string;
   /**
-   * Only in this state. UNSPECIFIED is any: ended sessions are found for as long as
-   * their records are kept.
+   * Matches sessions in this state. UNSPECIFIED matches all states. Ended sessions can be found
+   * until their records are deleted.
    */
   state: coatcheck_v1_session.SessionState;
-  /** Only created before this instant, by the store's clock. */
+  /** Matches sessions created before this time, by the store's clock. */
   createdBefore: Timestamp | undefined;
-  /** A page ends once it has as many, and may have a few more. At most 256; 0 is 50. */
+  /** The target page size, at most 256. 0 means 50. A page may contain a few more. */
   pageSize: number;
-  /** The `next_page_token` of the page before. */
+  /** The previous page's `next_page_token`. */
   pageToken: string;
 }
 export const FindSessionsRequest = coatcheck_v1_admin_service.FindSessionsRequest as MessageFns<FindSessionsRequest>;
 
-/** A page of a search. */
+/** A page of search results. */
 export interface FindSessionsResponse {
   /**
-   * In no order. Whatever matches from the first page to the last is on one of them,
-   * and may be on two.
+   * The matches, unordered. A session that matches throughout the search appears at least once, and
+   * may appear twice.
    */
   sessions: Session[];
   /**
-   * Empty on the last page, and on no other: a page looks at a bounded number of
-   * sessions, so it may be short, even empty.
+   * The next page's token, empty only on the last page. Each call scans a limited number of
+   * sessions, so any page may be short or empty.
    */
   nextPageToken: string;
-  /** The number of the 16 partitions that are not searched to their end yet. */
+  /** How many of the 16 partitions are not yet fully searched. */
   partitionsLeft: number;
   /**
-   * Those of `sessions` that are shown without their attributes, because no key of
-   * this replica opens them. They can be revoked like any other.
+   * The sessions returned without attributes because this authority instance cannot decrypt them.
+   * They can still be revoked.
    */
   unreadableSessionIds: string[];
 }
 export const FindSessionsResponse = coatcheck_v1_admin_service.FindSessionsResponse as MessageFns<FindSessionsResponse>;
 
 /**
- * A page of the walk that follows a change of the key. No session changes by it, so
- * it can be repeated at will.
+ * Selects a page of sessions to re-encrypt after a key change. Their content does not change, so
+ * the call is safe to repeat.
  */
 export interface ReencryptSessionsRequest {
   /**
-   * The `write_key` that the replica must have; otherwise INVALID_ARGUMENT. Empty:
-   * it must have none, and attributes are decrypted.
+   * Must equal the authority instance's `write_key`, or the call fails with INVALID_ARGUMENT. If
+   * both are empty, attributes are rewritten unencrypted.
    */
   keyId: string;
-  /** The `next_page_token` of the page before. */
+  /** The previous page's `next_page_token`. */
   pageToken: string;
 }
 export const ReencryptSessionsRequest = coatcheck_v1_admin_service.ReencryptSessionsRequest as MessageFns<ReencryptSessionsRequest>;
 
-/** The counts of one page. */
+/** The result of re-encrypting one page of sessions. */
 export interface ReencryptSessionsResponse {
-  /** Sessions that were written anew, live or ended, with their history. */
+  /** The number of active or ended sessions that were rewritten, including their attribute history. */
   rewritten: number;
-  /** Sessions that needed nothing. */
+  /** How many sessions needed no rewrite. */
   unchanged: number;
-  /** Sessions with a version that no key of this replica opens. It stays as it was. */
+  /**
+   * The number of sessions with an attribute version that this instance cannot decrypt. That
+   * version is left unchanged.
+   */
   unreadable: number;
-  /** Sessions left as they were, because updates overtook every attempt. */
+  /** The number of sessions skipped because every attempt conflicted with a concurrent update. */
   contended: number;
-  /** Empty on the last page, and on no other. */
+  /** The next page's token, empty only on the last page. */
   nextPageToken: string;
-  /** The number of the 16 partitions that are not walked to their end yet. */
+  /** How many of the 16 partitions are not yet fully processed. */
   partitionsLeft: number;
 }
 export const ReencryptSessionsResponse = coatcheck_v1_admin_service.ReencryptSessionsResponse as MessageFns<ReencryptSessionsResponse>;
 
-/** The sessions to end. */
+/** The sessions to revoke. */
 export interface BatchRevokeSessionsRequest {
-  /** At most 256. */
+  /** The ids of the sessions, at most 256. */
   sessionIds: string[];
-  /**
-   * The tenant that they must belong to: one of another is not found. Empty: any, for
-   * a caller of every tenant.
-   */
+  /** If set, sessions of other tenants are not found. Empty requires access to all tenants. */
   tenantId: string;
-  /** The reason, which is kept with each session. */
+  /** The reason to store with the revoked sessions. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** A sentence for the record, at most 512 bytes. */
+  /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
-  /** A sentence for the users, at most 512 bytes. */
+  /** A message to show the users, at most 512 bytes. */
   reasonUser: string;
-  /** The stage that the revocations must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
 }
 export const BatchRevokeSessionsRequest = coatcheck_v1_admin_service.BatchRevokeSessionsRequest as MessageFns<BatchRevokeSessionsRequest>;
 
-/** The result of ending them. */
+/** The result of revoking a list of sessions. */
 export interface BatchRevokeSessionsResponse {
-  /** The number that this call ended. */
+  /** How many sessions this call revoked. */
   revoked: number;
-  /** The number that had been revoked before. */
+  /** How many sessions were already revoked. */
   alreadyRevoked: number;
-  /** The number that there are no records of, or only another tenant's. */
+  /** How many ids are unknown or belong to another tenant. */
   notFound: number;
   /**
-   * The latest revision at which any of them ended, or caches were told to ask
-   * anew about one without a record, in each partition that has some.
+   * For each affected partition, the latest revision of a listed session's REVOKED event, or of the
+   * CHANGED event written for an unknown id.
    */
   revisions: Revision[];
-  /** The stage that the revocations have reached. */
+  /** The propagation stage that was confirmed. */
   achieved: coatcheck_v1_session_service.Propagation;
-  /**
-   * After this long no cache can accept any of them, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
 export const BatchRevokeSessionsResponse = coatcheck_v1_admin_service.BatchRevokeSessionsResponse as MessageFns<BatchRevokeSessionsResponse>;
 
-/** The revocation of every session of every tenant. */
+/** Confirms and explains the revocation of every session of every tenant. */
 export interface RevokeAllSessionsRequest {
-  /** Must say "revoke all sessions". */
+  /** Must be exactly "revoke all sessions". */
   confirm: string;
-  /** The reason, which is kept with each session. */
+  /** The reason to store with the revoked sessions. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** A sentence for the record, at most 512 bytes. */
+  /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
-  /** A sentence for the users, at most 512 bytes. */
+  /** A message to show the users, at most 512 bytes. */
   reasonUser: string;
-  /** The stage that the revocation must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
 }
 export const RevokeAllSessionsRequest = coatcheck_v1_admin_service.RevokeAllSessionsRequest as MessageFns<RevokeAllSessionsRequest>;
 
-/** The result of ending every session. */
+/** The result of revoking every session. */
 export interface RevokeAllSessionsResponse {
-  /** The revision of the event in each partition. */
+  /** The revision of the REVOKED event in each partition. */
   revisions: Revision[];
-  /** The stage that the revocation has reached. */
+  /** The propagation stage that was confirmed. */
   achieved: coatcheck_v1_session_service.Propagation;
-  /**
-   * After this long no cache can accept any session, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
 export const RevokeAllSessionsResponse = coatcheck_v1_admin_service.RevokeAllSessionsResponse as MessageFns<RevokeAllSessionsResponse>;
 
-/** The incident mode to set, which tightens the deployment for a time. */
+/** The temporary restrictions to apply. Each call replaces the previous incident mode. */
 export interface SetIncidentModeRequest {
-  /** A smaller staleness bound. Absent leaves it. */
+  /** A lower staleness bound. If unset, the configured bound applies. */
   maxStaleness: Duration | undefined;
-  /** Stop answering from caches. */
+  /** If true, clients stop serving validations from their caches. */
   stopCaching: boolean;
-  /** Stop creating sessions. */
+  /** If true, the authority stops creating sessions. */
   stopCreating: boolean;
-  /** The time that it lasts. Required; zero ends a running incident mode. */
+  /** Required. How long the incident mode lasts, at most 7 days. Zero ends the current one. */
   lasts: Duration | undefined;
 }
 export const SetIncidentModeRequest = coatcheck_v1_admin_service.SetIncidentModeRequest as MessageFns<SetIncidentModeRequest>;
 
-/** The mode as it is now. */
+/** The result of setting the incident mode. */
 export interface SetIncidentModeResponse {
-  /** The time at which it ends. Absent where none is running. */
+  /** When the incident mode ends. Unset if none is active. */
   endsAt: Timestamp | undefined;
-  /** After this long the mode holds in every cache. */
+  /** The longest time until every cache applies the mode. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
 export const SetIncidentModeResponse = coatcheck_v1_admin_service.SetIncidentModeResponse as MessageFns<SetIncidentModeResponse>;
@@ -1985,11 +1881,15 @@ export interface AdminServiceServer extends grpc.UntypedServiceImplementation, A
   setIncidentMode: grpc.handleUnaryCall<SetIncidentModeRequest, SetIncidentModeResponse>;
 }
 
-/** For the people who operate an authority. */
+/**
+ * Lets operators inspect a deployment and respond to incidents.
+ *
+ * The conventions of SessionService for errors and `request_id` also apply here.
+ */
 export interface AdminServiceClient extends grpc.Client {
   /**
-   * Tells what this replica has done and holds, and what became of sessions in the
-   * last days.
+   * Returns this authority instance's counters and, optionally, daily session statistics for the
+   * deployment.
    */
   getStats(request: GetStatsRequest, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
   getStats(request: GetStatsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
@@ -1998,31 +1898,37 @@ export interface AdminServiceClient extends grpc.Client {
   listAuditEvents(request: ListAuditEventsRequest, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
   listAuditEvents(request: ListAuditEventsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
   listAuditEvents(request: ListAuditEventsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
-  /** Lists the caches that follow this replica, and how far each is behind. */
+  /**
+   * Lists the caching clients of this authority instance, and how far each lags behind the
+   * revocation log.
+   */
   listWatchers(request: ListWatchersRequest, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
   listWatchers(request: ListWatchersRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
   listWatchers(request: ListWatchersRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
-  /** Finds sessions by what is known of them, for support and for an incident. */
+  /** Searches for sessions by tenant, device, IP address or other fields. */
   findSessions(request: FindSessionsRequest, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
   findSessions(request: FindSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
   findSessions(request: FindSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
-  /** Ends the sessions of a list, as a search has found them, and no other. */
+  /** Revokes exactly the listed sessions, such as the results of FindSessions. */
   batchRevokeSessions(request: BatchRevokeSessionsRequest, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
   batchRevokeSessions(request: BatchRevokeSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
   batchRevokeSessions(request: BatchRevokeSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
-  /** Writes stored attributes anew under the present key, a page at a time. */
+  /** Re-encrypts stored attributes with the current key, page by page. */
   reencryptSessions(request: ReencryptSessionsRequest, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
   reencryptSessions(request: ReencryptSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
   reencryptSessions(request: ReencryptSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
-  /** Ends every session of every tenant: break glass. */
+  /** Revokes every session of every tenant, for emergencies. */
   revokeAllSessions(request: RevokeAllSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeAllSessions(request: RevokeAllSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeAllSessions(request: RevokeAllSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
-  /** Tightens the deployment for a time. */
+  /** Temporarily lowers the staleness bound, disables caching or blocks new sessions. */
   setIncidentMode(request: SetIncidentModeRequest, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
   setIncidentMode(request: SetIncidentModeRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
   setIncidentMode(request: SetIncidentModeRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
-  /** Makes one round of the reaper now, as each replica does every second. */
+  /**
+   * Runs one round of the reaper, which records expiries and deletes old records. Each authority
+   * instance also does this every second.
+   */
   reapSessions(request: ReapSessionsRequest, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
   reapSessions(request: ReapSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
   reapSessions(request: ReapSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
@@ -2031,236 +1937,227 @@ export const AdminServiceClient = coatcheck_v1_admin_service.AdminServiceClient 
 
 export { ErrorReason } from "./coatcheck/v1/error_reason.js";
 
-/** The position at which a stream starts. */
+/** Selects the stream's starting position and tenants. */
 export interface WatchRevocationsRequest {
   /**
-   * Resume after these revisions, at most one for a partition. A partition that
-   * is not named starts at the head: nothing already committed is replayed.
-   * Where the log no longer reaches back that far the stream says Reset and
-   * goes on; the client raises its floor.
+   * The revisions to resume after, at most one per partition. An omitted partition starts at its
+   * newest revision. If a revision cannot be resumed, the stream sends Reset and continues.
    */
   position: Revision[];
   /**
-   * Only events of these tenants; none means all the caller may see. Events
-   * that are left out are still covered by their ranges.
+   * The tenants to watch, at most 64. Empty means all of the caller's tenants. Ranges still span
+   * the events of other tenants.
    */
   tenantIds: string[];
-  /**
-   * The deployment the position comes from, as Opened told. Required with a
-   * position.
-   */
+  /** The deployment that `position` came from. Required with `position`. */
   deploymentId: string;
-  /** The name of the client, for operators, at most 128 bytes. */
+  /** The client's name, shown to operators. At most 128 bytes. */
   clientName: string;
-  /** The id of the process among those of that name, at most 128 bytes. */
+  /** Distinguishes processes with the same `client_name`. At most 128 bytes. */
   instanceId: string;
   /** The version of the client library, at most 64 bytes. */
   sdkVersion: string;
 }
 export const WatchRevocationsRequest = coatcheck_v1_revocation_service.WatchRevocationsRequest as MessageFns<WatchRevocationsRequest>;
 
-/** One message of the stream. */
+/** One message on the watch stream. */
 export interface WatchRevocationsResponse {
-  /** The one thing that the message says. */
+  /** The content of the message. */
   body:
-    /** The stream is open. Always the first message. */
+    /** Confirms that the stream is open. It is always the first message. */
     | { $case: "opened"; value: Opened }
-    /** Events. */
+    /** Delivers new events. */
     | { $case: "batch"; value: RevocationBatch }
-    /** Nothing new, for all partitions. */
+    /** Advances the client's position without delivering events. */
     | { $case: "progress"; value: Progress }
-    /** The log does not reach back to the position. */
+    /** Reports that the client's position cannot be resumed. */
     | { $case: "reset"; value: Reset }
-    /** The replica will end the stream soon. */
+    /** Warns that the authority instance will close the stream soon. */
     | { $case: "goaway"; value: Goaway }
     | undefined;
 }
 export const WatchRevocationsResponse = coatcheck_v1_revocation_service.WatchRevocationsResponse as MessageFns<WatchRevocationsResponse>;
 
-/** The stream is open. */
+/** The first message on a watch stream. */
 export interface Opened {
   /**
-   * The revision at which each partition starts. A partition named in the
-   * request starts there, unless a Reset follows; one that is missing has fallen
-   * behind and joins later.
+   * The revision at which each partition starts, which is the requested one unless a Reset follows.
+   * A partition is omitted if the authority instance is behind on it, and joins the stream later.
    */
   position: Revision[];
-  /** The deployment that answers. */
+  /** Identifies the deployment. Send it back when resuming from a position. */
   deploymentId: string;
-  /** The staleness bound L. */
+  /** The staleness bound: how long a cache may accept a revoked session. */
   maxStaleness: Duration | undefined;
-  /** The tenants whose events this stream brings, as long as it lasts. */
+  /** The tenants whose events this stream delivers. They are fixed for the life of the stream. */
   coverage?: Coverage | undefined;
 }
 export const Opened = coatcheck_v1_revocation_service.Opened as MessageFns<Opened>;
 
-/**
- * The tenants whose events are not left out of ranges. A position says nothing
- * about any other tenant.
- */
+/** The tenants whose events a client receives. Its log position proves nothing about other tenants. */
 export interface Coverage {
-  /** True if nothing is left out. */
+  /** True if the client receives the events of all tenants. */
   everyTenant: boolean;
-  /** Otherwise the tenants, each once. */
+  /** The covered tenants, without duplicates, if `every_tenant` is false. */
   tenantIds: string[];
 }
 export const Coverage = coatcheck_v1_revocation_service.Coverage as MessageFns<Coverage>;
 
-/** Events in the order of the log. */
+/** A batch of events, in log order. */
 export interface RevocationBatch {
-  /** The stretches of the log that this message covers. */
+  /** The sections of the log that this batch covers. */
   ranges: Range[];
   /**
-   * The events in them that the watcher may see. All events of one revision are
-   * in one message.
+   * The watched tenants' events in `ranges`. Events with the same revision are never split across
+   * messages.
    */
   events: RevocationEvent[];
 }
 export const RevocationBatch = coatcheck_v1_revocation_service.RevocationBatch as MessageFns<RevocationBatch>;
 
 /**
- * Covers all partitions, idle ones too, so that a position stays recent however
- * quiet the system is. It renews no lease.
+ * Keeps the client's position recent in all partitions, including idle ones. It does not renew the
+ * client's lease.
  */
 export interface Progress {
-  /** The stretches of the log that this message covers. */
+  /** The sections of the log that this message covers. */
   ranges: Range[];
 }
 export const Progress = coatcheck_v1_revocation_service.Progress as MessageFns<Progress>;
 
 /**
- * Events may have been missed: everything cached of these partitions is below
- * the floor.
+ * Reports that the client may have missed events. Entries that it cached earlier for these
+ * partitions must be revalidated within the staleness bound.
  */
 export interface Reset {
-  /** The revision at which each partition goes on. */
+  /** The revision from which each affected partition continues. */
   at: Revision[];
-  /** The reason for which the position could not be resumed. */
+  /** Why the position could not be resumed. */
   reason: coatcheck_v1_revocation_service.ResetReason;
 }
 export const Reset = coatcheck_v1_revocation_service.Reset as MessageFns<Reset>;
 
-/** The replica will end the stream soon. */
+/** Warns that the authority instance will close the stream soon. */
 export interface Goaway {
-  /** Reconnect at a random moment within this time. */
+  /** Open a new stream at a random time within this duration. */
   reconnectWithin: Duration | undefined;
 }
 export const Goaway = coatcheck_v1_revocation_service.Goaway as MessageFns<Goaway>;
 
-/** One event of the log. */
+/** One event in the revocation log. */
 export interface RevocationEvent {
-  /** Its place in the log. */
+  /** The event's position in the log. */
   revision: Revision | undefined;
-  /** Identifies the event over restarts of the log's history. */
+  /** Identifies the event across generations of the log. */
   eventId: string;
-  /** The kind of the event. */
+  /** Whether the target was revoked or changed. */
   kind: coatcheck_v1_revocation_service.RevocationEventKind;
-  /** The trigger of the rotation, in a CHANGED event of a rotation. */
+  /** The rotation trigger, if a token rotation caused this CHANGED event. */
   trigger: coatcheck_v1_session.RotationTrigger;
-  /** The session, or the sessions, that the event is about. */
+  /** The sessions that the event affects. */
   target:
-    /** One session. */
+    /** The event affects one session. */
     | { $case: "session"; value: SessionTarget }
-    /** The sessions of a subject. */
+    /** The event affects a subject's sessions. */
     | { $case: "subject"; value: SubjectTarget }
-    /** The sessions of a tenant. */
+    /** The event affects a tenant's sessions. */
     | { $case: "tenant"; value: TenantTarget }
-    /** All sessions. */
+    /** The event affects all sessions. */
     | { $case: "all"; value: AllTarget }
     | undefined;
   /**
-   * For a target of more than one session: sessions issued before this revision
-   * have ended.
+   * For a target of several sessions, the event revokes those whose `issued` revision is below this
+   * one.
    */
   cutoff?: Revision | undefined;
   /**
-   * The tenant it happened in. Empty for AllTarget, and for a session without a
-   * record that a caller of every tenant revoked without naming one.
+   * The affected tenant. Empty for AllTarget, and if a caller with access to all tenants revoked an
+   * unknown session id without naming a tenant.
    */
   tenantId: string;
-  /** The reason for the revocation. */
+  /** Why the sessions were revoked. */
   reason: coatcheck_v1_session.RevocationReason;
-  /** The kind of party that had it done. */
+  /** Who initiated the revocation. */
   initiatingEntity: coatcheck_v1_session.InitiatingEntity;
-  /** The time of the revocation, for information only: no decision rests on it. */
+  /** When the revocation happened. Do not base cache decisions on it. */
   revokedAt: Timestamp | undefined;
 }
 export const RevocationEvent = coatcheck_v1_revocation_service.RevocationEvent as MessageFns<RevocationEvent>;
 
-/** One session. */
+/** Selects one session as an event's target. */
 export interface SessionTarget {
-  /** The session. */
+  /** The id of the affected session. */
   sessionId: string;
 }
 export const SessionTarget = coatcheck_v1_revocation_service.SessionTarget as MessageFns<SessionTarget>;
 
-/** The sessions of a subject. */
+/** Selects a subject's sessions as an event's target. */
 export interface SubjectTarget {
-  /** The subject. */
+  /** The user whose sessions are affected. */
   subject: string;
-  /** Sessions that live on. */
+  /** The ids of sessions that are exempt from this event. */
   except: string[];
 }
 export const SubjectTarget = coatcheck_v1_revocation_service.SubjectTarget as MessageFns<SubjectTarget>;
 
-/** The sessions of a tenant. */
+/** Selects a tenant's sessions as an event's target. */
 export interface TenantTarget {
-  /** Only those of this client. */
+  /** If set, only sessions with this client id are affected. */
   clientId: string;
-  /** Only those created before this instant, by the store's clock. */
+  /** If set, only sessions created before this time, by the store's clock, are affected. */
   createdBefore: Timestamp | undefined;
 }
 export const TenantTarget = coatcheck_v1_revocation_service.TenantTarget as MessageFns<TenantTarget>;
 
-/** All sessions. */
+/** Selects all sessions of all tenants as an event's target. */
 export interface AllTarget {
 }
 export const AllTarget = coatcheck_v1_revocation_service.AllTarget as MessageFns<AllTarget>;
 
-/** The position that the caller has reached. */
+/** Requests the events after the client's position. */
 export interface SyncRevocationsRequest {
-  /** The events after these revisions are wanted, at most one for a partition. */
+  /** The last revision that the client applied, at most one per partition. */
   position: Revision[];
-  /** Only events of these tenants; none means all the caller may see. */
+  /** The tenants whose events to return, at most 64. Empty means all of the caller's tenants. */
   tenantIds: string[];
-  /** The deployment the position comes from. Required with a position. */
+  /** The deployment that `position` came from. Required with `position`. */
   deploymentId: string;
-  /** The name of the client, for operators, at most 128 bytes. */
+  /** The client's name, shown to operators. At most 128 bytes. */
   clientName: string;
-  /** The id of the process among those of that name, at most 128 bytes. */
+  /** Distinguishes processes with the same `client_name`. At most 128 bytes. */
   instanceId: string;
   /** The version of the client library, at most 64 bytes. */
   sdkVersion: string;
-  /** True if any call site accepts stale answers. */
+  /** True if any call site accepts cached results older than the staleness bound. */
   staleAllowed: boolean;
-  /** The number of stale answers that were accepted since the Sync before. */
+  /** How many results older than the staleness bound the client accepted since its previous Sync. */
   staleAccepts: bigint;
 }
 export const SyncRevocationsRequest = coatcheck_v1_revocation_service.SyncRevocationsRequest as MessageFns<SyncRevocationsRequest>;
 
-/** The events that the caller lacks, and the heads of the log. */
+/** The events that the client has missed, and the newest revision of each partition. */
 export interface SyncRevocationsResponse {
-  /** The stretches of the log that this message covers. */
+  /** The sections of the log that this response covers. */
   ranges: Range[];
-  /** At most 1,000. Where there are more, `ranges` end below `heads`: ask again. */
+  /**
+   * The events in `ranges`, at most 1,000. If there are more, `ranges` end below `heads`, and the
+   * client should call again.
+   */
   events: RevocationEvent[];
   /**
-   * The heads, read after the request arrived. A partition that could not be
-   * read is missing, and its lease is not renewed.
+   * Each partition's newest revision, read after the request arrived. A partition that could not be
+   * read is omitted, and its lease is not renewed.
    */
   heads: Revision[];
-  /**
-   * Partitions whose position could not be resumed. Apply them before the
-   * ranges.
-   */
+  /** The partitions whose position could not be resumed. Apply these before `ranges`. */
   resets: Reset[];
-  /** The staleness bound L that this answer grants. */
+  /** The staleness bound: how long the renewed lease lasts, counted from when the request was sent. */
   maxStaleness: Duration | undefined;
-  /** The deployment that answers. */
+  /** Identifies the deployment. Send it back with the next position. */
   deploymentId: string;
   /**
-   * The tenants whose events this answer brings. Only where the request named
-   * none: otherwise they are those that it named.
+   * The tenants whose events this response includes. Set only if the request's `tenant_ids` was
+   * empty.
    */
   coverage?: Coverage | undefined;
 }
@@ -2281,20 +2178,26 @@ export interface RevocationServiceServer extends grpc.UntypedServiceImplementati
   syncRevocations: grpc.handleUnaryCall<SyncRevocationsRequest, SyncRevocationsResponse>;
 }
 
-/** Tells caches of revocations. */
+/**
+ * Delivers the revocation log to clients that cache validations.
+ *
+ * The log has 16 partitions. A client's position is the last revision that it applied in each, and
+ * a partition's head is its newest revision. The staleness bound (L) is the longest time for which
+ * a cache may accept a revoked session.
+ */
 export interface RevocationServiceClient extends grpc.Client {
   /**
-   * Pushes events as they commit. It is for latency: nothing that arrives on
-   * the stream proves that a cache is up to date. After any end of the stream,
-   * open it again with the position reached.
+   * Streams events as they are committed, for low latency. Stream messages never prove that a cache
+   * is up to date; only SyncRevocations does. Whenever the stream ends, reopen it from the last
+   * position received.
    */
   watchRevocations(request: WatchRevocationsRequest, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   watchRevocations(request: WatchRevocationsRequest, metadata?: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   /**
-   * Returns the events after the caller's position and the heads of the log,
-   * read after the request arrived. It is for safety: it renews the caller's
-   * lease, counted from when the request was sent. It works through any load
-   * balancer and any replica, with or without a stream.
+   * Returns the events after the client's position, and each partition's head. The response renews
+   * the client's lease (its permission to use its cache) for the staleness bound, counted from when
+   * the request was sent. Any authority instance can serve this call, with or without an open
+   * stream.
    */
   syncRevocations(request: SyncRevocationsRequest, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
   syncRevocations(request: SyncRevocationsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;

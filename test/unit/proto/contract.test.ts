@@ -25,7 +25,7 @@ const MESSAGES = [...createFileRegistry(fromBinary(FileDescriptorSetSchema, DESC
 
 describe("a message literal with missing fields", () => {
   it.each(MESSAGES.map((message) => [nameOf(message), message] as const))(
-    "encodes as %s does with their defaults, at any depth",
+    "encodes a %s as if its missing fields had their defaults, at any depth",
     (name, message) => {
       const functions = Reflect.get(contract, name) as contract.MessageFns<object>;
       const literals = [{}, ...withOneFieldMissing(message)];
@@ -45,7 +45,7 @@ describe("a message literal with missing fields", () => {
     },
   );
 
-  it("keeps its meaning in the serializer of a service", () => {
+  it("survives a service's serializer, which fills in the default of a newer field", () => {
     const { requestSerialize, requestDeserialize } = contract.SessionServiceService.revokeSession;
     const firstVersion: contract.RevokeSessionRequest = {
       target: { $case: "sessionId", value: "id" },
@@ -63,7 +63,7 @@ describe("a message literal with missing fields", () => {
     expectTypeOf(received.tenantId).toEqualTypeOf<string>();
   });
 
-  it("compiles as the response of a server that lacks the newer methods", () => {
+  it("still compiles, as does a server that lacks the newer methods", () => {
     type FirstVersion = Record<
       | "createSession"
       | "validateSession"
@@ -88,7 +88,7 @@ describe("a message literal with missing fields", () => {
 });
 
 describe("the generated types", () => {
-  it("let a literal omit every field that a message did not have at first", () => {
+  it("let a literal omit every field that a message did not have in its first version", () => {
     const known = { "coatcheck.v1.Revision": "partition", "coatcheck.v1.Range": "through" };
 
     const { source, original } = renderContractTypes(DESCRIPTORS, known);
@@ -108,7 +108,7 @@ function nameOf({ typeName }: DescMessage): string {
   return typeName.split(".").slice(2).join("_");
 }
 
-/** Returns complete literals of a message, each without one field of it or of a message inside it. */
+/** Returns literals of a message that each omit exactly one field, at any nesting depth. */
 function withOneFieldMissing(message: DescMessage): Literal[] {
   const full = complete(message);
   return message.fields.flatMap((field) => {

@@ -24,240 +24,240 @@ import { Revision } from "./revision.js";
 import { InitiatingEntity, RevocationReason, Session, SessionState, ValidationOutcome } from "./session.js";
 import { Propagation } from "./session_service.js";
 
-/** The period and the tenant to tell of. */
+/** Selects the period and the tenant to report on. */
 export interface GetStatsRequest {
   /**
-   * The days (UTC) of the period, of which the last is today; at most 31. 0: no
-   * period, and the answer needs no store.
+   * The number of UTC days to report, ending today. At most 31. With 0, the call returns only the
+   * instance's counters and does not need the store.
    */
   days?:
     | number
     | undefined;
   /**
-   * Only of this tenant; needs `days`. The answer then says nothing of the replica,
-   * which serves others too. Empty: all, for a caller of every tenant.
+   * Limits the statistics to one tenant and omits the instance's counters, which span tenants.
+   * Requires `days`. Empty requires access to all tenants.
    */
   tenantId?: string | undefined;
 }
 
-/** Counters of this replica since it started, and gauges of now. */
+/** The instance's counters since startup, and statistics for the requested period. */
 export interface GetStatsResponse {
   /** The server's version. */
   serverVersion?:
     | string
     | undefined;
-  /** "memory" or "redis". */
+  /** The store type: "memory" or "redis". */
   store?:
     | string
     | undefined;
-  /** The time since the replica started. */
+  /** The time since this instance started. */
   uptime?:
     | Duration
     | undefined;
-  /** Answers by outcome, of ValidateSession and of each item of a batch. */
+  /** The number of validations by outcome, including batch items. */
   outcomes?:
     | OutcomeCount[]
     | undefined;
-  /** Sessions created. */
+  /** How many sessions this instance created. */
   sessionsCreated?:
     | bigint
     | undefined;
-  /** Events appended to the log by calls to this replica. */
+  /** How many events this instance appended to the revocation log. */
   eventsAppended?:
     | bigint
     | undefined;
-  /** Streams open now. */
+  /** The number of open watch streams. */
   watchers?:
     | number
     | undefined;
-  /** Sync calls answered. */
+  /** The number of SyncRevocations calls served. */
   syncs?:
     | bigint
     | undefined;
-  /** The heads as this replica last read them. */
+  /** The newest revision that this instance has read from each partition. */
   heads?:
     | Revision[]
     | undefined;
-  /** The staleness bound L. */
+  /** The staleness bound: how long a cache may accept a revoked session. */
   maxStaleness?:
     | Duration
     | undefined;
-  /** The deployment. */
+  /** Identifies the deployment. */
   deploymentId?:
     | string
     | undefined;
-  /** The incident mode as this replica acts on it. Absent where none is running. */
+  /** The incident mode that this instance is applying, if any. */
   incident?:
     | IncidentMode
     | undefined;
   /**
-   * The sessions without a written end now, where a period was asked for. One that
-   * can still be recovered has not ended.
+   * The current number of sessions not yet recorded as ended, including recoverable ones. Requires
+   * `days`.
    */
   activeSessions?:
     | bigint
     | undefined;
-  /** The whole period, of all replicas. Absent where none was asked for. */
+  /** The totals for the period, across all instances. Requires `days`. */
   period?:
     | PeriodStats
     | undefined;
-  /** Each day of it, oldest first. */
+  /** The statistics for each day of the period, oldest first. */
   days?: PeriodStats[] | undefined;
 }
 
-/** The sessions of a day, or of several. */
+/** Session statistics for one or more days. */
 export interface PeriodStats {
-  /** The beginning of the first day, by the store's clock. */
+  /** The start of the first day, by the store's clock. */
   from?:
     | Timestamp
     | undefined;
-  /** Sessions created, by a login or a recovery too. */
+  /** The number of sessions created, including by login or recovery. */
   created?:
     | bigint
     | undefined;
-  /** Creations that the limit of a subject, a device or the tenant refused. */
+  /** The number of sessions rejected by a subject, device or tenant session limit. */
   rejected?:
     | bigint
     | undefined;
   /**
-   * Sessions whose end was written, each once: those of the next three fields, and
-   * those whose record was gone by then.
+   * The number of sessions recorded as ended: revoked, expired, or already deleted when their end
+   * was recorded.
    */
   ended?:
     | bigint
     | undefined;
-  /** Those that were revoked. */
+  /** The number of revoked sessions, by reason. */
   revoked?:
     | PeriodStats_Revoked[]
     | undefined;
-  /** Those that were not used in time, and not recovered. */
+  /** How many sessions expired through inactivity and were not recovered. */
   expiredIdle?:
     | bigint
     | undefined;
-  /** Those that reached their absolute deadline. */
+  /** How many sessions reached their absolute deadline. */
   expiredAbsolute?:
     | bigint
     | undefined;
   /**
-   * The most sessions at once. Never too few: within one hour, the peaks of the
-   * partitions are added although they may have been at different instants.
+   * An upper bound on the peak number of concurrent sessions. It adds up the partitions' peaks
+   * within each hour, which may not have coincided.
    */
   peakSessions?:
     | bigint
     | undefined;
-  /** An estimate of the different subjects that got a session (HyperLogLog). */
+  /** A HyperLogLog estimate of how many distinct subjects received a session. */
   uniqueSubjects?:
     | bigint
     | undefined;
   /**
-   * The mean time from creation to end, without sessions that were REPLACED and so
-   * go on. Absent where none ended.
+   * The mean lifetime of ended sessions, excluding those replaced by a login or recovery. Unset if
+   * none ended.
    */
   averageDuration?:
     | Duration
     | undefined;
-  /** The histogram of these times. */
+  /** A histogram of the session lifetimes in `average_duration`. */
   durations?:
     | PeriodStats_Bucket[]
     | undefined;
   /**
-   * True if something of the tenant may be missing: more tenants came than have
-   * statistics of their own.
+   * True if this tenant's numbers may be incomplete, because there were too many tenants to track
+   * separately.
    */
   partial?: boolean | undefined;
 }
 
-/** The sessions that were revoked for one reason. */
+/** The number of sessions revoked for one reason. */
 export interface PeriodStats_Revoked {
-  /** The reason. */
+  /** The revocation reason. */
   reason?:
     | RevocationReason
     | undefined;
-  /** Their number. */
+  /** The number of sessions revoked for this reason. */
   count?: bigint | undefined;
 }
 
-/** The sessions that lasted longer than those of the bucket before. */
+/** One histogram bucket of session lifetimes. Buckets are not cumulative. */
 export interface PeriodStats_Bucket {
-  /** The longest of them, in whole seconds. Absent in the last bucket. */
+  /** The bucket's inclusive upper bound, in whole seconds. Unset for the last bucket. */
   upTo?:
     | Duration
     | undefined;
-  /** Their number. */
+  /** The number of sessions in this bucket. */
   count?: bigint | undefined;
 }
 
-/** Nothing to say. */
+/** ReapSessions takes no arguments. */
 export interface ReapSessionsRequest {
 }
 
-/** The result of a round of the reaper. */
+/** The result of one round of expiry and cleanup. */
 export interface ReapSessionsResponse {
-  /** The records that were deleted while the call lasted, by any replica. */
+  /** The number of session records that any authority instance deleted during the call. */
   removed?:
     | bigint
     | undefined;
-  /** True if more was due than one round looks at. */
+  /** True if more sessions are due than one round can process. */
   more?: boolean | undefined;
 }
 
-/** A deployment that is tightened for a time. */
+/** The temporary restrictions that SetIncidentMode has put in effect. */
 export interface IncidentMode {
-  /** The staleness bound that is granted. Zero where caches may not answer. */
+  /** The staleness bound in effect. Zero if caching is disabled. */
   maxStaleness?:
     | Duration
     | undefined;
-  /** True while no cache may answer. */
+  /** True if clients must not serve validations from their caches. */
   stopCaching?:
     | boolean
     | undefined;
-  /** True while no session may be created. */
+  /** True if session creation is blocked. */
   stopCreating?:
     | boolean
     | undefined;
-  /** The time until it ends. */
+  /** The time until the incident mode ends. */
   remaining?: Duration | undefined;
 }
 
-/** The number of times that an outcome was answered. */
+/** The number of validations with one outcome. */
 export interface OutcomeCount {
-  /** The outcome. */
+  /** The validation outcome. */
   outcome?:
     | ValidationOutcome
     | undefined;
-  /** The number of answers with that outcome. */
+  /** The number of validations with this outcome. */
   count?: bigint | undefined;
 }
 
-/** The events of the audit trail to read. */
+/** Selects the audit events to return. */
 export interface ListAuditEventsRequest {
-  /** Only of this tenant. */
+  /** Returns only this tenant's events. */
   tenantId?:
     | string
     | undefined;
-  /** Only of this subject. */
+  /** Returns only this subject's events. */
   subject?:
     | string
     | undefined;
-  /** Only of this session. */
+  /** Returns only this session's events. */
   sessionId?:
     | string
     | undefined;
-  /** Not before this instant, by the store's clock. */
+  /** Returns only events at or after this time, by the store's clock. */
   since?:
     | Timestamp
     | undefined;
-  /** At most 500; 0 is 50. */
+  /** The page size, at most 500. 0 means 50. */
   pageSize?:
     | number
     | undefined;
-  /** The `next_page_token` of the page before. */
+  /** The previous page's `next_page_token`. */
   pageToken?:
     | string
     | undefined;
   /**
-   * Not older than this: it needs no clock that is shared with the store. Not
-   * together with `since`.
+   * Returns only events no older than this. It cannot be combined with `since`, and does not depend
+   * on the caller's clock.
    */
   maxAge?: Duration | undefined;
 }
@@ -265,282 +265,279 @@ export interface ListAuditEventsRequest {
 /** A page of the audit trail. */
 export interface ListAuditEventsResponse {
   /**
-   * Newest first. A page looks at a bounded part of the trail: it may be short, even empty, and not
-   * the last.
+   * The events, newest first. Each call scans a limited part of the trail, so a short or empty page
+   * is not necessarily the last.
    */
   events?:
     | AuditEvent[]
     | undefined;
-  /** Empty on the last page, and on no other. */
+  /** The next page's token, empty only on the last page. */
   nextPageToken?: string | undefined;
 }
 
-/** One thing that somebody did or tried to do. */
+/** One action or rejected attempt in the audit trail. */
 export interface AuditEvent {
   /** Identifies the event. */
   eventId?:
     | string
     | undefined;
-  /** The time of the event, by the store's clock. */
+  /** When the event happened, by the store's clock. */
   at?:
     | Timestamp
     | undefined;
   /**
-   * The full method name. "reassertion": a replica of the authority said again what
-   * its store had lost in a failover. "expiry": a session expired for good, as
-   * `reason_admin` says: EXPIRED_IDLE or EXPIRED_ABSOLUTE.
+   * The full gRPC method name, or one of two special values. "reassertion" means that an authority
+   * instance replayed a revocation lost in a Redis failover. "expiry" means that a session expired
+   * and cannot be recovered; `reason_admin` is then EXPIRED_IDLE or EXPIRED_ABSOLUTE.
    */
   method?:
     | string
     | undefined;
-  /** The calling service. */
+  /** The name of the calling service. */
   caller?:
     | string
     | undefined;
-  /** The tenant. */
+  /** The affected tenant, if any. */
   tenantId?:
     | string
     | undefined;
-  /** The subject. */
+  /** The affected subject, if any. */
   subject?:
     | string
     | undefined;
-  /** The session. */
+  /** The affected session, if any. */
   sessionId?:
     | string
     | undefined;
-  /** The reason for which a session was revoked. */
+  /** Why the session was revoked, if this is a revocation. */
   reason?:
     | RevocationReason
     | undefined;
-  /** The kind of party that had it revoked. */
+  /** Who initiated the revocation. */
   initiatingEntity?:
     | InitiatingEntity
     | undefined;
-  /** The sentence for the record. */
+  /** The caller's note for the audit trail, or details added by the authority. */
   reasonAdmin?:
     | string
     | undefined;
-  /** The event's place in the revocation log, where it has one. */
+  /** The event's position in the revocation log, if it has one. */
   revision?:
     | Revision
     | undefined;
-  /** The status the call was answered with, as a gRPC code. */
+  /** The gRPC status code that the call returned. */
   statusCode?:
     | number
     | undefined;
-  /** The service and instance that CreateSession named as the origin. */
+  /** The `origin` that was passed to CreateSession. */
   origin?: string | undefined;
 }
 
-/** The page to read. */
+/** Selects a page of caching clients. */
 export interface ListWatchersRequest {
-  /**
-   * The most watchers on the page. 0 means 4000, which is also the most: as many as
-   * fit into 4 MB.
-   */
+  /** The page size, at most 4,000 so that a response fits in 4 MB. 0 means 4,000. */
   pageSize?:
     | number
     | undefined;
-  /** next_page_token of the page before; empty for the first. */
+  /** The previous page's `next_page_token`. */
   pageToken?: string | undefined;
 }
 
-/** The watchers of this replica. */
+/** A page of this authority instance's caching clients. */
 export interface ListWatchersResponse {
-  /** One for each open stream, the oldest first, and then each instance that synced lately. */
+  /**
+   * One entry per open stream, oldest first, followed by clients without a stream that called
+   * SyncRevocations recently.
+   */
   watchers?:
     | Watcher[]
     | undefined;
-  /** The token that asks for the next page; empty on the last. */
+  /** The next page's token, empty on the last page. */
   nextPageToken?:
     | string
     | undefined;
-  /** The number of watchers on all pages now. */
+  /** The current number of entries across all pages. */
   totalSize?: number | undefined;
 }
 
-/** One subscriber. */
+/** A caching client that follows the revocation log. */
 export interface Watcher {
-  /** The name that the client gave itself. */
+  /** The name that the client reported. */
   clientName?:
     | string
     | undefined;
-  /** The id of the process among those of that name. */
+  /** Distinguishes processes with the same `client_name`. */
   instanceId?:
     | string
     | undefined;
-  /** The version of its library. */
+  /** The version of the client library. */
   sdkVersion?:
     | string
     | undefined;
-  /** The revision that it has reached in each partition. */
+  /** The revision that the client has reached in each partition. */
   position?:
     | Revision[]
     | undefined;
-  /** The number of events it is behind, over all partitions. */
+  /** How many events the client is behind, summed over all partitions. */
   lagEvents?:
     | bigint
     | undefined;
-  /** The time since its last Sync. */
+  /** The time since the client last called SyncRevocations on this instance. */
   lastSyncAge?:
     | Duration
     | undefined;
-  /** True if it has a stream open. */
+  /** True if the client has a watch stream open to this instance. */
   streaming?:
     | boolean
     | undefined;
-  /** True if any of its call sites accepts stale answers. */
+  /** True if any call site accepts cached results older than the staleness bound. */
   staleAllowed?:
     | boolean
     | undefined;
-  /** The number of stale answers it has accepted. */
+  /** How many results older than the staleness bound the client has accepted. */
   staleAccepts?:
     | bigint
     | undefined;
-  /**
-   * The configured caller that it is an instance of: the names above are what it says of
-   * itself.
-   */
+  /** The caller that the client authenticated as. Unlike `client_name`, it is not self-reported. */
   caller?: string | undefined;
 }
 
-/** The facts known of the sessions to find. All of it must hold. */
+/** The search filters. A session must match every filter that is set. */
 export interface FindSessionsRequest {
-  /** Only of this tenant. Empty: of any, for a caller of every tenant. */
+  /** The tenant to search. Empty requires access to all tenants. */
   tenantId?:
     | string
     | undefined;
-  /** Only of this client. */
+  /** Matches sessions with this client id. */
   clientId?:
     | string
     | undefined;
-  /** Only on the device with this id. */
+  /** Matches sessions with this device id. */
   deviceId?:
     | string
     | undefined;
-  /** Only on a device with this address, as the issuer wrote it. */
+  /** Matches sessions whose device has this IP address, compared as a string. */
   ipAddress?:
     | string
     | undefined;
-  /** Only created by this service and instance. */
+  /** Matches sessions created with this `origin`. */
   origin?:
     | string
     | undefined;
   /**
-   * Only in this state. UNSPECIFIED is any: ended sessions are found for as long as
-   * their records are kept.
+   * Matches sessions in this state. UNSPECIFIED matches all states. Ended sessions can be found
+   * until their records are deleted.
    */
   state?:
     | SessionState
     | undefined;
-  /** Only created before this instant, by the store's clock. */
+  /** Matches sessions created before this time, by the store's clock. */
   createdBefore?:
     | Timestamp
     | undefined;
-  /** A page ends once it has as many, and may have a few more. At most 256; 0 is 50. */
+  /** The target page size, at most 256. 0 means 50. A page may contain a few more. */
   pageSize?:
     | number
     | undefined;
-  /** The `next_page_token` of the page before. */
+  /** The previous page's `next_page_token`. */
   pageToken?: string | undefined;
 }
 
-/** A page of a search. */
+/** A page of search results. */
 export interface FindSessionsResponse {
   /**
-   * In no order. Whatever matches from the first page to the last is on one of them,
-   * and may be on two.
+   * The matches, unordered. A session that matches throughout the search appears at least once, and
+   * may appear twice.
    */
   sessions?:
     | Session[]
     | undefined;
   /**
-   * Empty on the last page, and on no other: a page looks at a bounded number of
-   * sessions, so it may be short, even empty.
+   * The next page's token, empty only on the last page. Each call scans a limited number of
+   * sessions, so any page may be short or empty.
    */
   nextPageToken?:
     | string
     | undefined;
-  /** The number of the 16 partitions that are not searched to their end yet. */
+  /** How many of the 16 partitions are not yet fully searched. */
   partitionsLeft?:
     | number
     | undefined;
   /**
-   * Those of `sessions` that are shown without their attributes, because no key of
-   * this replica opens them. They can be revoked like any other.
+   * The sessions returned without attributes because this authority instance cannot decrypt them.
+   * They can still be revoked.
    */
   unreadableSessionIds?: string[] | undefined;
 }
 
 /**
- * A page of the walk that follows a change of the key. No session changes by it, so
- * it can be repeated at will.
+ * Selects a page of sessions to re-encrypt after a key change. Their content does not change, so
+ * the call is safe to repeat.
  */
 export interface ReencryptSessionsRequest {
   /**
-   * The `write_key` that the replica must have; otherwise INVALID_ARGUMENT. Empty:
-   * it must have none, and attributes are decrypted.
+   * Must equal the authority instance's `write_key`, or the call fails with INVALID_ARGUMENT. If
+   * both are empty, attributes are rewritten unencrypted.
    */
   keyId?:
     | string
     | undefined;
-  /** The `next_page_token` of the page before. */
+  /** The previous page's `next_page_token`. */
   pageToken?: string | undefined;
 }
 
-/** The counts of one page. */
+/** The result of re-encrypting one page of sessions. */
 export interface ReencryptSessionsResponse {
-  /** Sessions that were written anew, live or ended, with their history. */
+  /** The number of active or ended sessions that were rewritten, including their attribute history. */
   rewritten?:
     | number
     | undefined;
-  /** Sessions that needed nothing. */
+  /** How many sessions needed no rewrite. */
   unchanged?:
     | number
     | undefined;
-  /** Sessions with a version that no key of this replica opens. It stays as it was. */
+  /**
+   * The number of sessions with an attribute version that this instance cannot decrypt. That
+   * version is left unchanged.
+   */
   unreadable?:
     | number
     | undefined;
-  /** Sessions left as they were, because updates overtook every attempt. */
+  /** The number of sessions skipped because every attempt conflicted with a concurrent update. */
   contended?:
     | number
     | undefined;
-  /** Empty on the last page, and on no other. */
+  /** The next page's token, empty only on the last page. */
   nextPageToken?:
     | string
     | undefined;
-  /** The number of the 16 partitions that are not walked to their end yet. */
+  /** How many of the 16 partitions are not yet fully processed. */
   partitionsLeft?: number | undefined;
 }
 
-/** The sessions to end. */
+/** The sessions to revoke. */
 export interface BatchRevokeSessionsRequest {
-  /** At most 256. */
+  /** The ids of the sessions, at most 256. */
   sessionIds?:
     | string[]
     | undefined;
-  /**
-   * The tenant that they must belong to: one of another is not found. Empty: any, for
-   * a caller of every tenant.
-   */
+  /** If set, sessions of other tenants are not found. Empty requires access to all tenants. */
   tenantId?:
     | string
     | undefined;
-  /** The reason, which is kept with each session. */
+  /** The reason to store with the revoked sessions. */
   reason?:
     | RevocationReason
     | undefined;
-  /** A sentence for the record, at most 512 bytes. */
+  /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin?:
     | string
     | undefined;
-  /** A sentence for the users, at most 512 bytes. */
+  /** A message to show the users, at most 512 bytes. */
   reasonUser?:
     | string
     | undefined;
-  /** The stage that the revocations must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation?:
     | Propagation
     | undefined;
@@ -548,58 +545,54 @@ export interface BatchRevokeSessionsRequest {
   requestId?: string | undefined;
 }
 
-/** The result of ending them. */
+/** The result of revoking a list of sessions. */
 export interface BatchRevokeSessionsResponse {
-  /** The number that this call ended. */
+  /** How many sessions this call revoked. */
   revoked?:
     | number
     | undefined;
-  /** The number that had been revoked before. */
+  /** How many sessions were already revoked. */
   alreadyRevoked?:
     | number
     | undefined;
-  /** The number that there are no records of, or only another tenant's. */
+  /** How many ids are unknown or belong to another tenant. */
   notFound?:
     | number
     | undefined;
   /**
-   * The latest revision at which any of them ended, or caches were told to ask
-   * anew about one without a record, in each partition that has some.
+   * For each affected partition, the latest revision of a listed session's REVOKED event, or of the
+   * CHANGED event written for an unknown id.
    */
   revisions?:
     | Revision[]
     | undefined;
-  /** The stage that the revocations have reached. */
+  /** The propagation stage that was confirmed. */
   achieved?:
     | Propagation
     | undefined;
-  /**
-   * After this long no cache can accept any of them, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin?: Duration | undefined;
 }
 
-/** The revocation of every session of every tenant. */
+/** Confirms and explains the revocation of every session of every tenant. */
 export interface RevokeAllSessionsRequest {
-  /** Must say "revoke all sessions". */
+  /** Must be exactly "revoke all sessions". */
   confirm?:
     | string
     | undefined;
-  /** The reason, which is kept with each session. */
+  /** The reason to store with the revoked sessions. */
   reason?:
     | RevocationReason
     | undefined;
-  /** A sentence for the record, at most 512 bytes. */
+  /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin?:
     | string
     | undefined;
-  /** A sentence for the users, at most 512 bytes. */
+  /** A message to show the users, at most 512 bytes. */
   reasonUser?:
     | string
     | undefined;
-  /** The stage that the revocation must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation?:
     | Propagation
     | undefined;
@@ -607,49 +600,45 @@ export interface RevokeAllSessionsRequest {
   requestId?: string | undefined;
 }
 
-/** The result of ending every session. */
+/** The result of revoking every session. */
 export interface RevokeAllSessionsResponse {
-  /** The revision of the event in each partition. */
+  /** The revision of the REVOKED event in each partition. */
   revisions?:
     | Revision[]
     | undefined;
-  /** The stage that the revocation has reached. */
+  /** The propagation stage that was confirmed. */
   achieved?:
     | Propagation
     | undefined;
-  /**
-   * After this long no cache can accept any session, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin?: Duration | undefined;
 }
 
-/** The incident mode to set, which tightens the deployment for a time. */
+/** The temporary restrictions to apply. Each call replaces the previous incident mode. */
 export interface SetIncidentModeRequest {
-  /** A smaller staleness bound. Absent leaves it. */
+  /** A lower staleness bound. If unset, the configured bound applies. */
   maxStaleness?:
     | Duration
     | undefined;
-  /** Stop answering from caches. */
+  /** If true, clients stop serving validations from their caches. */
   stopCaching?:
     | boolean
     | undefined;
-  /** Stop creating sessions. */
+  /** If true, the authority stops creating sessions. */
   stopCreating?:
     | boolean
     | undefined;
-  /** The time that it lasts. Required; zero ends a running incident mode. */
+  /** Required. How long the incident mode lasts, at most 7 days. Zero ends the current one. */
   lasts?: Duration | undefined;
 }
 
-/** The mode as it is now. */
+/** The result of setting the incident mode. */
 export interface SetIncidentModeResponse {
-  /** The time at which it ends. Absent where none is running. */
+  /** When the incident mode ends. Unset if none is active. */
   endsAt?:
     | Timestamp
     | undefined;
-  /** After this long the mode holds in every cache. */
+  /** The longest time until every cache applies the mode. Unset if unbounded. */
   effectiveWithin?: Duration | undefined;
 }
 
@@ -3484,12 +3473,16 @@ export const SetIncidentModeResponse: MessageFns<SetIncidentModeResponse> = {
   },
 };
 
-/** For the people who operate an authority. */
+/**
+ * Lets operators inspect a deployment and respond to incidents.
+ *
+ * The conventions of SessionService for errors and `request_id` also apply here.
+ */
 export type AdminServiceService = typeof AdminServiceService;
 export const AdminServiceService = {
   /**
-   * Tells what this replica has done and holds, and what became of sessions in the
-   * last days.
+   * Returns this authority instance's counters and, optionally, daily session statistics for the
+   * deployment.
    */
   getStats: {
     path: "/coatcheck.v1.AdminService/GetStats" as const,
@@ -3512,7 +3505,10 @@ export const AdminServiceService = {
       Buffer.from(ListAuditEventsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListAuditEventsResponse => ListAuditEventsResponse.decode(value),
   },
-  /** Lists the caches that follow this replica, and how far each is behind. */
+  /**
+   * Lists the caching clients of this authority instance, and how far each lags behind the
+   * revocation log.
+   */
   listWatchers: {
     path: "/coatcheck.v1.AdminService/ListWatchers" as const,
     requestStream: false as const,
@@ -3523,7 +3519,7 @@ export const AdminServiceService = {
       Buffer.from(ListWatchersResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListWatchersResponse => ListWatchersResponse.decode(value),
   },
-  /** Finds sessions by what is known of them, for support and for an incident. */
+  /** Searches for sessions by tenant, device, IP address or other fields. */
   findSessions: {
     path: "/coatcheck.v1.AdminService/FindSessions" as const,
     requestStream: false as const,
@@ -3534,7 +3530,7 @@ export const AdminServiceService = {
       Buffer.from(FindSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): FindSessionsResponse => FindSessionsResponse.decode(value),
   },
-  /** Ends the sessions of a list, as a search has found them, and no other. */
+  /** Revokes exactly the listed sessions, such as the results of FindSessions. */
   batchRevokeSessions: {
     path: "/coatcheck.v1.AdminService/BatchRevokeSessions" as const,
     requestStream: false as const,
@@ -3546,7 +3542,7 @@ export const AdminServiceService = {
       Buffer.from(BatchRevokeSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): BatchRevokeSessionsResponse => BatchRevokeSessionsResponse.decode(value),
   },
-  /** Writes stored attributes anew under the present key, a page at a time. */
+  /** Re-encrypts stored attributes with the current key, page by page. */
   reencryptSessions: {
     path: "/coatcheck.v1.AdminService/ReencryptSessions" as const,
     requestStream: false as const,
@@ -3558,7 +3554,7 @@ export const AdminServiceService = {
       Buffer.from(ReencryptSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ReencryptSessionsResponse => ReencryptSessionsResponse.decode(value),
   },
-  /** Ends every session of every tenant: break glass. */
+  /** Revokes every session of every tenant, for emergencies. */
   revokeAllSessions: {
     path: "/coatcheck.v1.AdminService/RevokeAllSessions" as const,
     requestStream: false as const,
@@ -3570,7 +3566,7 @@ export const AdminServiceService = {
       Buffer.from(RevokeAllSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RevokeAllSessionsResponse => RevokeAllSessionsResponse.decode(value),
   },
-  /** Tightens the deployment for a time. */
+  /** Temporarily lowers the staleness bound, disables caching or blocks new sessions. */
   setIncidentMode: {
     path: "/coatcheck.v1.AdminService/SetIncidentMode" as const,
     requestStream: false as const,
@@ -3582,7 +3578,10 @@ export const AdminServiceService = {
       Buffer.from(SetIncidentModeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SetIncidentModeResponse => SetIncidentModeResponse.decode(value),
   },
-  /** Makes one round of the reaper now, as each replica does every second. */
+  /**
+   * Runs one round of the reaper, which records expiries and deletes old records. Each authority
+   * instance also does this every second.
+   */
   reapSessions: {
     path: "/coatcheck.v1.AdminService/ReapSessions" as const,
     requestStream: false as const,
@@ -3597,32 +3596,38 @@ export const AdminServiceService = {
 
 export interface AdminServiceServer extends UntypedServiceImplementation {
   /**
-   * Tells what this replica has done and holds, and what became of sessions in the
-   * last days.
+   * Returns this authority instance's counters and, optionally, daily session statistics for the
+   * deployment.
    */
   getStats: handleUnaryCall<GetStatsRequest, GetStatsResponse>;
   /** Reads the audit trail. */
   listAuditEvents: handleUnaryCall<ListAuditEventsRequest, ListAuditEventsResponse>;
-  /** Lists the caches that follow this replica, and how far each is behind. */
+  /**
+   * Lists the caching clients of this authority instance, and how far each lags behind the
+   * revocation log.
+   */
   listWatchers: handleUnaryCall<ListWatchersRequest, ListWatchersResponse>;
-  /** Finds sessions by what is known of them, for support and for an incident. */
+  /** Searches for sessions by tenant, device, IP address or other fields. */
   findSessions: handleUnaryCall<FindSessionsRequest, FindSessionsResponse>;
-  /** Ends the sessions of a list, as a search has found them, and no other. */
+  /** Revokes exactly the listed sessions, such as the results of FindSessions. */
   batchRevokeSessions: handleUnaryCall<BatchRevokeSessionsRequest, BatchRevokeSessionsResponse>;
-  /** Writes stored attributes anew under the present key, a page at a time. */
+  /** Re-encrypts stored attributes with the current key, page by page. */
   reencryptSessions: handleUnaryCall<ReencryptSessionsRequest, ReencryptSessionsResponse>;
-  /** Ends every session of every tenant: break glass. */
+  /** Revokes every session of every tenant, for emergencies. */
   revokeAllSessions: handleUnaryCall<RevokeAllSessionsRequest, RevokeAllSessionsResponse>;
-  /** Tightens the deployment for a time. */
+  /** Temporarily lowers the staleness bound, disables caching or blocks new sessions. */
   setIncidentMode: handleUnaryCall<SetIncidentModeRequest, SetIncidentModeResponse>;
-  /** Makes one round of the reaper now, as each replica does every second. */
+  /**
+   * Runs one round of the reaper, which records expiries and deletes old records. Each authority
+   * instance also does this every second.
+   */
   reapSessions: handleUnaryCall<ReapSessionsRequest, ReapSessionsResponse>;
 }
 
 export interface AdminServiceClient extends Client {
   /**
-   * Tells what this replica has done and holds, and what became of sessions in the
-   * last days.
+   * Returns this authority instance's counters and, optionally, daily session statistics for the
+   * deployment.
    */
   getStats(
     request: GetStatsRequest,
@@ -3655,7 +3660,10 @@ export interface AdminServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListAuditEventsResponse) => void,
   ): ClientUnaryCall;
-  /** Lists the caches that follow this replica, and how far each is behind. */
+  /**
+   * Lists the caching clients of this authority instance, and how far each lags behind the
+   * revocation log.
+   */
   listWatchers(
     request: ListWatchersRequest,
     callback: (error: ServiceError | null, response: ListWatchersResponse) => void,
@@ -3671,7 +3679,7 @@ export interface AdminServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListWatchersResponse) => void,
   ): ClientUnaryCall;
-  /** Finds sessions by what is known of them, for support and for an incident. */
+  /** Searches for sessions by tenant, device, IP address or other fields. */
   findSessions(
     request: FindSessionsRequest,
     callback: (error: ServiceError | null, response: FindSessionsResponse) => void,
@@ -3687,7 +3695,7 @@ export interface AdminServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: FindSessionsResponse) => void,
   ): ClientUnaryCall;
-  /** Ends the sessions of a list, as a search has found them, and no other. */
+  /** Revokes exactly the listed sessions, such as the results of FindSessions. */
   batchRevokeSessions(
     request: BatchRevokeSessionsRequest,
     callback: (error: ServiceError | null, response: BatchRevokeSessionsResponse) => void,
@@ -3703,7 +3711,7 @@ export interface AdminServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: BatchRevokeSessionsResponse) => void,
   ): ClientUnaryCall;
-  /** Writes stored attributes anew under the present key, a page at a time. */
+  /** Re-encrypts stored attributes with the current key, page by page. */
   reencryptSessions(
     request: ReencryptSessionsRequest,
     callback: (error: ServiceError | null, response: ReencryptSessionsResponse) => void,
@@ -3719,7 +3727,7 @@ export interface AdminServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ReencryptSessionsResponse) => void,
   ): ClientUnaryCall;
-  /** Ends every session of every tenant: break glass. */
+  /** Revokes every session of every tenant, for emergencies. */
   revokeAllSessions(
     request: RevokeAllSessionsRequest,
     callback: (error: ServiceError | null, response: RevokeAllSessionsResponse) => void,
@@ -3735,7 +3743,7 @@ export interface AdminServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RevokeAllSessionsResponse) => void,
   ): ClientUnaryCall;
-  /** Tightens the deployment for a time. */
+  /** Temporarily lowers the staleness bound, disables caching or blocks new sessions. */
   setIncidentMode(
     request: SetIncidentModeRequest,
     callback: (error: ServiceError | null, response: SetIncidentModeResponse) => void,
@@ -3751,7 +3759,10 @@ export interface AdminServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SetIncidentModeResponse) => void,
   ): ClientUnaryCall;
-  /** Makes one round of the reaper now, as each replica does every second. */
+  /**
+   * Runs one round of the reaper, which records expiries and deletes old records. Each authority
+   * instance also does this every second.
+   */
   reapSessions(
     request: ReapSessionsRequest,
     callback: (error: ServiceError | null, response: ReapSessionsResponse) => void,

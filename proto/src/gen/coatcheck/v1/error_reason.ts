@@ -7,138 +7,116 @@
 /* eslint-disable */
 
 /**
- * The closed set of machine-readable causes. It is the `reason` of the
- * `google.rpc.ErrorInfo` (domain "coatcheck") that comes with every failed call,
- * written without the `ERROR_REASON_` prefix.
+ * Why a call failed. A failed call carries a `google.rpc.ErrorInfo` with the domain "coatcheck",
+ * whose `reason` is one of these names without the `ERROR_REASON_` prefix. Each description starts
+ * with the gRPC status code.
+ *
+ * The failed call changed nothing, except possibly with REQUEST_SUPERSEDED, STORE_OUTCOME_UNKNOWN,
+ * UNSUPPORTED_SCHEMA or INTERNAL.
  */
 export const ErrorReason = {
-  /** UNSPECIFIED - Not used. */
+  /** UNSPECIFIED - Never returned. */
   UNSPECIFIED: 0,
   /**
-   * INVALID_FIELD - INVALID_ARGUMENT: a field breaks its rule. The metadata names `field` and
-   * `bound`. Nothing was applied.
+   * INVALID_FIELD - INVALID_ARGUMENT: a request field is invalid. The error metadata has its name in `field` and
+   * the rule in `bound`.
    */
   INVALID_FIELD: 1,
-  /**
-   * REQUEST_ID_REUSED - INVALID_ARGUMENT: the request id was used before with other arguments.
-   * Nothing was applied.
-   */
+  /** REQUEST_ID_REUSED - INVALID_ARGUMENT: the `request_id` was already used with different arguments. */
   REQUEST_ID_REUSED: 2,
   /**
-   * REQUEST_SUPERSEDED - FAILED_PRECONDITION: the call was applied before, but its token cannot be
-   * handed out again: another retry secret or none, or the session has moved
-   * on. The metadata carries `session_id`.
+   * REQUEST_SUPERSEDED - FAILED_PRECONDITION: an earlier attempt succeeded, but this retry cannot return its token.
+   * Either `retry_secret` is missing or different, or the token is no longer current. The error
+   * metadata has `session_id`.
    */
   REQUEST_SUPERSEDED: 3,
-  /** SESSION_NOT_FOUND - NOT_FOUND: no session with that id. Nothing was applied. */
+  /** SESSION_NOT_FOUND - NOT_FOUND: no session has that id. */
   SESSION_NOT_FOUND: 4,
-  /** SESSION_NOT_LIVE - FAILED_PRECONDITION: the session has ended. Nothing was applied. */
+  /** SESSION_NOT_LIVE - FAILED_PRECONDITION: the session has ended. */
   SESSION_NOT_LIVE: 5,
   /**
-   * VERSION_CONFLICT - ABORTED: the session is at another version than `expected_version`, or
-   * concurrent changes won every attempt. Nothing was applied.
+   * VERSION_CONFLICT - ABORTED: the session's version differs from `expected_version`, or every attempt conflicted
+   * with a concurrent update.
    */
   VERSION_CONFLICT: 6,
   /**
-   * SESSION_LIMIT_REACHED - FAILED_PRECONDITION: the subject, or its device, is at its session limit and
-   * the policy says DENY. Nothing was applied.
+   * SESSION_LIMIT_REACHED - FAILED_PRECONDITION: the subject or its device is at its session limit, and the policy denies
+   * further sessions.
    */
   SESSION_LIMIT_REACHED: 7,
-  /**
-   * EXCEPT_SESSION_NOT_LIVE - FAILED_PRECONDITION: `except_session_id` is not a live session of that
-   * subject. Nothing was applied.
-   */
+  /** EXCEPT_SESSION_NOT_LIVE - FAILED_PRECONDITION: `except_session_id` is not an active session of the subject. */
   EXCEPT_SESSION_NOT_LIVE: 8,
   /**
-   * SUBJECT_ALREADY_BOUND - FAILED_PRECONDITION: the session is bound to another subject than
-   * `bind_subject`, or to this one on other terms than the request has: end it
-   * and create another. Nothing was applied.
+   * SUBJECT_ALREADY_BOUND - FAILED_PRECONDITION: the session already has a subject, and the request would change its
+   * subject, policy or lifetime. Revoke it and create a new one.
    */
   SUBJECT_ALREADY_BOUND: 9,
-  /**
-   * RECOVERY_NOT_ALLOWED - FAILED_PRECONDITION: the session's policy does not allow recovery. Nothing
-   * was applied.
-   */
+  /** RECOVERY_NOT_ALLOWED - FAILED_PRECONDITION: the session's policy does not allow recovery. */
   RECOVERY_NOT_ALLOWED: 10,
   /**
-   * RATE_LIMITED - RESOURCE_EXHAUSTED: the caller or the subject is over its rate. Nothing was
-   * applied; RetryInfo says when to come back.
+   * RATE_LIMITED - RESOURCE_EXHAUSTED: the caller or the subject exceeded a rate limit. RetryInfo gives the retry
+   * delay.
    */
   RATE_LIMITED: 11,
-  /** OVERLOADED - RESOURCE_EXHAUSTED: the authority sheds load. Nothing was applied. */
+  /** OVERLOADED - RESOURCE_EXHAUSTED: the authority is shedding load. */
   OVERLOADED: 12,
-  /**
-   * TOO_MANY_CUTOFFS - RESOURCE_EXHAUSTED: the tenant has as many client cutoffs as are kept.
-   * Nothing was applied.
-   */
+  /** TOO_MANY_CUTOFFS - RESOURCE_EXHAUSTED: the tenant has reached the limit on stored revocations by `client_id`. */
   TOO_MANY_CUTOFFS: 13,
-  /**
-   * STORE_FULL - RESOURCE_EXHAUSTED: the store has no room for a new session. Nothing was
-   * applied.
-   */
+  /** STORE_FULL - RESOURCE_EXHAUSTED: the store has no capacity for a new session. */
   STORE_FULL: 14,
-  /** STORE_UNAVAILABLE - UNAVAILABLE: the store could not be asked. Nothing was applied. */
+  /** STORE_UNAVAILABLE - UNAVAILABLE: the session store is unavailable. */
   STORE_UNAVAILABLE: 15,
   /**
-   * STORE_OUTCOME_UNKNOWN - UNAVAILABLE: the store was asked and did not answer. Whether the call was
-   * applied is unknown; retry with the same request id.
+   * STORE_OUTCOME_UNKNOWN - UNAVAILABLE: the store did not confirm the call, which may or may not have taken effect. Retry
+   * with the same `request_id`.
    */
   STORE_OUTCOME_UNKNOWN: 16,
   /**
-   * BEHIND - UNAVAILABLE: this replica has not seen a revision the caller has seen. Ask
-   * another replica.
+   * BEHIND - UNAVAILABLE: this authority instance has not reached the revision that the caller sent. Try
+   * another instance.
    */
   BEHIND: 17,
   /**
-   * WATCHER_TOO_SLOW - RESOURCE_EXHAUSTED: the watcher read too slowly and was disconnected. It
-   * reconnects with its position.
+   * WATCHER_TOO_SLOW - RESOURCE_EXHAUSTED: the client read the watch stream too slowly. Reconnect from the last
+   * position received.
    */
   WATCHER_TOO_SLOW: 18,
   /**
-   * WRONG_DEPLOYMENT - INVALID_ARGUMENT: the position comes from another deployment. Start again
-   * without a position.
+   * WRONG_DEPLOYMENT - INVALID_ARGUMENT: the log position comes from a different deployment. Start again without a
+   * position.
    */
   WRONG_DEPLOYMENT: 19,
-  /** DRAINING - UNAVAILABLE: the replica is shutting down. Ask another one. */
+  /** DRAINING - UNAVAILABLE: this authority instance is shutting down. Try another instance. */
   DRAINING: 20,
-  /** NOT_IMPLEMENTED - UNIMPLEMENTED: the method is in the contract and not in this server. */
+  /** NOT_IMPLEMENTED - UNIMPLEMENTED: this server does not implement the method. */
   NOT_IMPLEMENTED: 21,
-  /** INTERNAL - INTERNAL: the authority met a state that should be impossible. */
+  /** INTERNAL - INTERNAL: the authority hit an unexpected error. */
   INTERNAL: 22,
-  /** UNSUPPORTED_SCHEMA - UNAVAILABLE: the data in the store was written by a newer server. */
+  /** UNSUPPORTED_SCHEMA - UNAVAILABLE: the stored data was written by a newer server version. */
   UNSUPPORTED_SCHEMA: 23,
-  /** CALLER_NOT_ALLOWED - PERMISSION_DENIED: the calling service may not do this. Nothing was applied. */
+  /** CALLER_NOT_ALLOWED - PERMISSION_DENIED: the calling service lacks permission for this call. */
   CALLER_NOT_ALLOWED: 24,
-  /**
-   * CALLER_UNKNOWN - UNAUTHENTICATED: the calling service could not be identified. Nothing was
-   * applied.
-   */
+  /** CALLER_UNKNOWN - UNAUTHENTICATED: the calling service could not be identified. */
   CALLER_UNKNOWN: 25,
   /**
-   * TOO_MANY_WATCHERS - RESOURCE_EXHAUSTED: the replica holds as many streams as it may. Ask
-   * another one.
+   * TOO_MANY_WATCHERS - RESOURCE_EXHAUSTED: the authority instance or the caller has too many open streams. Try another
+   * instance.
    */
   TOO_MANY_WATCHERS: 26,
-  /** UNKNOWN_POLICY - INVALID_ARGUMENT: no policy of that name is configured. Nothing was applied. */
+  /** UNKNOWN_POLICY - INVALID_ARGUMENT: no policy with that name is configured. */
   UNKNOWN_POLICY: 27,
   /**
-   * NOT_STARTED - DEADLINE_EXCEEDED or CANCELLED before the store was asked. Nothing was
-   * applied.
+   * NOT_STARTED - DEADLINE_EXCEEDED or CANCELLED: the call timed out or was cancelled before it reached the
+   * store.
    */
   NOT_STARTED: 28,
-  /**
-   * TENANT_LIMIT_REACHED - RESOURCE_EXHAUSTED: the tenant has as many live sessions as it may. Nothing
-   * was applied.
-   */
+  /** TENANT_LIMIT_REACHED - RESOURCE_EXHAUSTED: the tenant has reached its limit on active sessions. */
   TENANT_LIMIT_REACHED: 29,
-  /**
-   * SESSION_STILL_LIVE - FAILED_PRECONDITION: the session to recover has not ended, and its own token
-   * works. Nothing was applied.
-   */
+  /** SESSION_STILL_LIVE - FAILED_PRECONDITION: the session to recover is still active, so its token still works. */
   SESSION_STILL_LIVE: 30,
   /**
-   * KEY_UNAVAILABLE - UNAVAILABLE: the attributes of the session are encrypted, and no key of this
-   * replica opens them. The metadata names `key_id`. Nothing was applied.
+   * KEY_UNAVAILABLE - UNAVAILABLE: this authority instance has no key that decrypts the session's attributes. The
+   * error metadata has `key_id`.
    */
   KEY_UNAVAILABLE: 31,
 } as const;

@@ -8,47 +8,37 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
 /**
- * A place in the revocation log of one partition.
+ * A position in one partition's revocation log.
  *
- * Revisions are comparable inside one partition only, first by generation, then
- * by sequence. Two partitions order nothing between them.
+ * Compare revisions by generation, then by sequence. Revisions of different partitions cannot be
+ * compared.
  */
 export interface Revision {
-  /**
-   * The partition, 0 to 15. It is also written in the first two characters of
-   * every session id.
-   */
+  /** The partition, from 0 to 15. Every session id begins with its partition as two hex digits. */
   partition?:
     | number
     | undefined;
   /**
-   * The number of the partition's history. It grows whenever Redis restarted,
-   * failed over or was restored, because an acknowledged write may then be gone.
+   * Identifies an unbroken timeline of the log. It increases whenever Redis may have lost
+   * acknowledged writes, such as after a restart, failover or restore.
    */
   generation?:
     | bigint
     | undefined;
-  /**
-   * The number of events that the generation had when this revision was made.
-   * 0 is the state before its first event.
-   */
+  /** The event's number within the generation. 0 is the position before the first event. */
   sequence?: bigint | undefined;
 }
 
 /**
- * A stretch of one partition's log without a hole: every event after
- * `from_exclusive` up to and including `through` was in the message, or was
- * left out because the receiver may not see it.
+ * A gapless section of one partition's log. The enclosing message contains every event in the
+ * range, except those of tenants that the client is not watching.
  */
 export interface Range {
-  /** The stretch starts right after this revision. */
+  /** The range starts immediately after this revision. */
   fromExclusive?:
     | Revision
     | undefined;
-  /**
-   * The last revision of the stretch. Equal to `from_exclusive` where nothing
-   * happened.
-   */
+  /** The last revision in the range. It equals `from_exclusive` if the range is empty. */
   through?: Revision | undefined;
 }
 

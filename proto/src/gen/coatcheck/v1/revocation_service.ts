@@ -25,13 +25,13 @@ import { Timestamp } from "../../google/protobuf/timestamp.js";
 import { Range, Revision } from "./revision.js";
 import { InitiatingEntity, RevocationReason, RotationTrigger } from "./session.js";
 
-/** The reasons for which a position cannot be resumed. */
+/** Why a log position cannot be resumed. */
 export const ResetReason = {
-  /** UNSPECIFIED - Not used. */
+  /** UNSPECIFIED - Never returned. */
   UNSPECIFIED: 0,
-  /** TOO_OLD - The events after the position have been trimmed. */
+  /** TOO_OLD - The events after the position have been trimmed from the log. */
   TOO_OLD: 1,
-  /** HISTORY_FORKED - The position lies on a history that was lost. */
+  /** HISTORY_FORKED - The position is in a part of the log that Redis lost, for example in a failover. */
   HISTORY_FORKED: 2,
 } as const;
 
@@ -43,13 +43,13 @@ export namespace ResetReason {
   export type HISTORY_FORKED = typeof ResetReason.HISTORY_FORKED;
 }
 
-/** The kinds of events. */
+/** What happened to an event's target. */
 export const RevocationEventKind = {
-  /** UNSPECIFIED - Not used. */
+  /** UNSPECIFIED - Never returned. */
   UNSPECIFIED: 0,
-  /** REVOKED - The target has ended. */
+  /** REVOKED - The target sessions were revoked. */
   REVOKED: 1,
-  /** CHANGED - Copies of the target are out of date: ask anew. */
+  /** CHANGED - Cached copies of the target sessions are out of date and must be revalidated. */
   CHANGED: 2,
 } as const;
 
@@ -61,36 +61,31 @@ export namespace RevocationEventKind {
   export type CHANGED = typeof RevocationEventKind.CHANGED;
 }
 
-/** The position at which a stream starts. */
+/** Selects the stream's starting position and tenants. */
 export interface WatchRevocationsRequest {
   /**
-   * Resume after these revisions, at most one for a partition. A partition that
-   * is not named starts at the head: nothing already committed is replayed.
-   * Where the log no longer reaches back that far the stream says Reset and
-   * goes on; the client raises its floor.
+   * The revisions to resume after, at most one per partition. An omitted partition starts at its
+   * newest revision. If a revision cannot be resumed, the stream sends Reset and continues.
    */
   position?:
     | Revision[]
     | undefined;
   /**
-   * Only events of these tenants; none means all the caller may see. Events
-   * that are left out are still covered by their ranges.
+   * The tenants to watch, at most 64. Empty means all of the caller's tenants. Ranges still span
+   * the events of other tenants.
    */
   tenantIds?:
     | string[]
     | undefined;
-  /**
-   * The deployment the position comes from, as Opened told. Required with a
-   * position.
-   */
+  /** The deployment that `position` came from. Required with `position`. */
   deploymentId?:
     | string
     | undefined;
-  /** The name of the client, for operators, at most 128 bytes. */
+  /** The client's name, shown to operators. At most 128 bytes. */
   clientName?:
     | string
     | undefined;
-  /** The id of the process among those of that name, at most 128 bytes. */
+  /** Distinguishes processes with the same `client_name`. At most 128 bytes. */
   instanceId?:
     | string
     | undefined;
@@ -98,212 +93,208 @@ export interface WatchRevocationsRequest {
   sdkVersion?: string | undefined;
 }
 
-/** One message of the stream. */
+/** One message on the watch stream. */
 export interface WatchRevocationsResponse {
-  /** The one thing that the message says. */
+  /** The content of the message. */
   body?:
     | //
-    /** The stream is open. Always the first message. */
+    /** Confirms that the stream is open. It is always the first message. */
     { $case: "opened"; value: Opened }
     | //
-    /** Events. */
+    /** Delivers new events. */
     { $case: "batch"; value: RevocationBatch }
     | //
-    /** Nothing new, for all partitions. */
+    /** Advances the client's position without delivering events. */
     { $case: "progress"; value: Progress }
     | //
-    /** The log does not reach back to the position. */
+    /** Reports that the client's position cannot be resumed. */
     { $case: "reset"; value: Reset }
     | //
-    /** The replica will end the stream soon. */
+    /** Warns that the authority instance will close the stream soon. */
     { $case: "goaway"; value: Goaway }
     | undefined;
 }
 
-/** The stream is open. */
+/** The first message on a watch stream. */
 export interface Opened {
   /**
-   * The revision at which each partition starts. A partition named in the
-   * request starts there, unless a Reset follows; one that is missing has fallen
-   * behind and joins later.
+   * The revision at which each partition starts, which is the requested one unless a Reset follows.
+   * A partition is omitted if the authority instance is behind on it, and joins the stream later.
    */
   position?:
     | Revision[]
     | undefined;
-  /** The deployment that answers. */
+  /** Identifies the deployment. Send it back when resuming from a position. */
   deploymentId?:
     | string
     | undefined;
-  /** The staleness bound L. */
+  /** The staleness bound: how long a cache may accept a revoked session. */
   maxStaleness?:
     | Duration
     | undefined;
-  /** The tenants whose events this stream brings, as long as it lasts. */
+  /** The tenants whose events this stream delivers. They are fixed for the life of the stream. */
   coverage?: Coverage | undefined;
 }
 
-/**
- * The tenants whose events are not left out of ranges. A position says nothing
- * about any other tenant.
- */
+/** The tenants whose events a client receives. Its log position proves nothing about other tenants. */
 export interface Coverage {
-  /** True if nothing is left out. */
+  /** True if the client receives the events of all tenants. */
   everyTenant?:
     | boolean
     | undefined;
-  /** Otherwise the tenants, each once. */
+  /** The covered tenants, without duplicates, if `every_tenant` is false. */
   tenantIds?: string[] | undefined;
 }
 
-/** Events in the order of the log. */
+/** A batch of events, in log order. */
 export interface RevocationBatch {
-  /** The stretches of the log that this message covers. */
+  /** The sections of the log that this batch covers. */
   ranges?:
     | Range[]
     | undefined;
   /**
-   * The events in them that the watcher may see. All events of one revision are
-   * in one message.
+   * The watched tenants' events in `ranges`. Events with the same revision are never split across
+   * messages.
    */
   events?: RevocationEvent[] | undefined;
 }
 
 /**
- * Covers all partitions, idle ones too, so that a position stays recent however
- * quiet the system is. It renews no lease.
+ * Keeps the client's position recent in all partitions, including idle ones. It does not renew the
+ * client's lease.
  */
 export interface Progress {
-  /** The stretches of the log that this message covers. */
+  /** The sections of the log that this message covers. */
   ranges?: Range[] | undefined;
 }
 
 /**
- * Events may have been missed: everything cached of these partitions is below
- * the floor.
+ * Reports that the client may have missed events. Entries that it cached earlier for these
+ * partitions must be revalidated within the staleness bound.
  */
 export interface Reset {
-  /** The revision at which each partition goes on. */
+  /** The revision from which each affected partition continues. */
   at?:
     | Revision[]
     | undefined;
-  /** The reason for which the position could not be resumed. */
+  /** Why the position could not be resumed. */
   reason?: ResetReason | undefined;
 }
 
-/** The replica will end the stream soon. */
+/** Warns that the authority instance will close the stream soon. */
 export interface Goaway {
-  /** Reconnect at a random moment within this time. */
+  /** Open a new stream at a random time within this duration. */
   reconnectWithin?: Duration | undefined;
 }
 
-/** One event of the log. */
+/** One event in the revocation log. */
 export interface RevocationEvent {
-  /** Its place in the log. */
+  /** The event's position in the log. */
   revision?:
     | Revision
     | undefined;
-  /** Identifies the event over restarts of the log's history. */
+  /** Identifies the event across generations of the log. */
   eventId?:
     | string
     | undefined;
-  /** The kind of the event. */
+  /** Whether the target was revoked or changed. */
   kind?:
     | RevocationEventKind
     | undefined;
-  /** The trigger of the rotation, in a CHANGED event of a rotation. */
+  /** The rotation trigger, if a token rotation caused this CHANGED event. */
   trigger?:
     | RotationTrigger
     | undefined;
-  /** The session, or the sessions, that the event is about. */
+  /** The sessions that the event affects. */
   target?:
     | //
-    /** One session. */
+    /** The event affects one session. */
     { $case: "session"; value: SessionTarget }
     | //
-    /** The sessions of a subject. */
+    /** The event affects a subject's sessions. */
     { $case: "subject"; value: SubjectTarget }
     | //
-    /** The sessions of a tenant. */
+    /** The event affects a tenant's sessions. */
     { $case: "tenant"; value: TenantTarget }
     | //
-    /** All sessions. */
+    /** The event affects all sessions. */
     { $case: "all"; value: AllTarget }
     | undefined;
   /**
-   * For a target of more than one session: sessions issued before this revision
-   * have ended.
+   * For a target of several sessions, the event revokes those whose `issued` revision is below this
+   * one.
    */
   cutoff?:
     | Revision
     | undefined;
   /**
-   * The tenant it happened in. Empty for AllTarget, and for a session without a
-   * record that a caller of every tenant revoked without naming one.
+   * The affected tenant. Empty for AllTarget, and if a caller with access to all tenants revoked an
+   * unknown session id without naming a tenant.
    */
   tenantId?:
     | string
     | undefined;
-  /** The reason for the revocation. */
+  /** Why the sessions were revoked. */
   reason?:
     | RevocationReason
     | undefined;
-  /** The kind of party that had it done. */
+  /** Who initiated the revocation. */
   initiatingEntity?:
     | InitiatingEntity
     | undefined;
-  /** The time of the revocation, for information only: no decision rests on it. */
+  /** When the revocation happened. Do not base cache decisions on it. */
   revokedAt?: Timestamp | undefined;
 }
 
-/** One session. */
+/** Selects one session as an event's target. */
 export interface SessionTarget {
-  /** The session. */
+  /** The id of the affected session. */
   sessionId?: string | undefined;
 }
 
-/** The sessions of a subject. */
+/** Selects a subject's sessions as an event's target. */
 export interface SubjectTarget {
-  /** The subject. */
+  /** The user whose sessions are affected. */
   subject?:
     | string
     | undefined;
-  /** Sessions that live on. */
+  /** The ids of sessions that are exempt from this event. */
   except?: string[] | undefined;
 }
 
-/** The sessions of a tenant. */
+/** Selects a tenant's sessions as an event's target. */
 export interface TenantTarget {
-  /** Only those of this client. */
+  /** If set, only sessions with this client id are affected. */
   clientId?:
     | string
     | undefined;
-  /** Only those created before this instant, by the store's clock. */
+  /** If set, only sessions created before this time, by the store's clock, are affected. */
   createdBefore?: Timestamp | undefined;
 }
 
-/** All sessions. */
+/** Selects all sessions of all tenants as an event's target. */
 export interface AllTarget {
 }
 
-/** The position that the caller has reached. */
+/** Requests the events after the client's position. */
 export interface SyncRevocationsRequest {
-  /** The events after these revisions are wanted, at most one for a partition. */
+  /** The last revision that the client applied, at most one per partition. */
   position?:
     | Revision[]
     | undefined;
-  /** Only events of these tenants; none means all the caller may see. */
+  /** The tenants whose events to return, at most 64. Empty means all of the caller's tenants. */
   tenantIds?:
     | string[]
     | undefined;
-  /** The deployment the position comes from. Required with a position. */
+  /** The deployment that `position` came from. Required with `position`. */
   deploymentId?:
     | string
     | undefined;
-  /** The name of the client, for operators, at most 128 bytes. */
+  /** The client's name, shown to operators. At most 128 bytes. */
   clientName?:
     | string
     | undefined;
-  /** The id of the process among those of that name, at most 128 bytes. */
+  /** Distinguishes processes with the same `client_name`. At most 128 bytes. */
   instanceId?:
     | string
     | undefined;
@@ -311,49 +302,49 @@ export interface SyncRevocationsRequest {
   sdkVersion?:
     | string
     | undefined;
-  /** True if any call site accepts stale answers. */
+  /** True if any call site accepts cached results older than the staleness bound. */
   staleAllowed?:
     | boolean
     | undefined;
-  /** The number of stale answers that were accepted since the Sync before. */
+  /** How many results older than the staleness bound the client accepted since its previous Sync. */
   staleAccepts?: bigint | undefined;
 }
 
-/** The events that the caller lacks, and the heads of the log. */
+/** The events that the client has missed, and the newest revision of each partition. */
 export interface SyncRevocationsResponse {
-  /** The stretches of the log that this message covers. */
+  /** The sections of the log that this response covers. */
   ranges?:
     | Range[]
     | undefined;
-  /** At most 1,000. Where there are more, `ranges` end below `heads`: ask again. */
+  /**
+   * The events in `ranges`, at most 1,000. If there are more, `ranges` end below `heads`, and the
+   * client should call again.
+   */
   events?:
     | RevocationEvent[]
     | undefined;
   /**
-   * The heads, read after the request arrived. A partition that could not be
-   * read is missing, and its lease is not renewed.
+   * Each partition's newest revision, read after the request arrived. A partition that could not be
+   * read is omitted, and its lease is not renewed.
    */
   heads?:
     | Revision[]
     | undefined;
-  /**
-   * Partitions whose position could not be resumed. Apply them before the
-   * ranges.
-   */
+  /** The partitions whose position could not be resumed. Apply these before `ranges`. */
   resets?:
     | Reset[]
     | undefined;
-  /** The staleness bound L that this answer grants. */
+  /** The staleness bound: how long the renewed lease lasts, counted from when the request was sent. */
   maxStaleness?:
     | Duration
     | undefined;
-  /** The deployment that answers. */
+  /** Identifies the deployment. Send it back with the next position. */
   deploymentId?:
     | string
     | undefined;
   /**
-   * The tenants whose events this answer brings. Only where the request named
-   * none: otherwise they are those that it named.
+   * The tenants whose events this response includes. Set only if the request's `tenant_ids` was
+   * empty.
    */
   coverage?: Coverage | undefined;
 }
@@ -1854,13 +1845,19 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
   },
 };
 
-/** Tells caches of revocations. */
+/**
+ * Delivers the revocation log to clients that cache validations.
+ *
+ * The log has 16 partitions. A client's position is the last revision that it applied in each, and
+ * a partition's head is its newest revision. The staleness bound (L) is the longest time for which
+ * a cache may accept a revoked session.
+ */
 export type RevocationServiceService = typeof RevocationServiceService;
 export const RevocationServiceService = {
   /**
-   * Pushes events as they commit. It is for latency: nothing that arrives on
-   * the stream proves that a cache is up to date. After any end of the stream,
-   * open it again with the position reached.
+   * Streams events as they are committed, for low latency. Stream messages never prove that a cache
+   * is up to date; only SyncRevocations does. Whenever the stream ends, reopen it from the last
+   * position received.
    */
   watchRevocations: {
     path: "/coatcheck.v1.RevocationService/WatchRevocations" as const,
@@ -1874,10 +1871,10 @@ export const RevocationServiceService = {
     responseDeserialize: (value: Buffer): WatchRevocationsResponse => WatchRevocationsResponse.decode(value),
   },
   /**
-   * Returns the events after the caller's position and the heads of the log,
-   * read after the request arrived. It is for safety: it renews the caller's
-   * lease, counted from when the request was sent. It works through any load
-   * balancer and any replica, with or without a stream.
+   * Returns the events after the client's position, and each partition's head. The response renews
+   * the client's lease (its permission to use its cache) for the staleness bound, counted from when
+   * the request was sent. Any authority instance can serve this call, with or without an open
+   * stream.
    */
   syncRevocations: {
     path: "/coatcheck.v1.RevocationService/SyncRevocations" as const,
@@ -1894,25 +1891,25 @@ export const RevocationServiceService = {
 
 export interface RevocationServiceServer extends UntypedServiceImplementation {
   /**
-   * Pushes events as they commit. It is for latency: nothing that arrives on
-   * the stream proves that a cache is up to date. After any end of the stream,
-   * open it again with the position reached.
+   * Streams events as they are committed, for low latency. Stream messages never prove that a cache
+   * is up to date; only SyncRevocations does. Whenever the stream ends, reopen it from the last
+   * position received.
    */
   watchRevocations: handleServerStreamingCall<WatchRevocationsRequest, WatchRevocationsResponse>;
   /**
-   * Returns the events after the caller's position and the heads of the log,
-   * read after the request arrived. It is for safety: it renews the caller's
-   * lease, counted from when the request was sent. It works through any load
-   * balancer and any replica, with or without a stream.
+   * Returns the events after the client's position, and each partition's head. The response renews
+   * the client's lease (its permission to use its cache) for the staleness bound, counted from when
+   * the request was sent. Any authority instance can serve this call, with or without an open
+   * stream.
    */
   syncRevocations: handleUnaryCall<SyncRevocationsRequest, SyncRevocationsResponse>;
 }
 
 export interface RevocationServiceClient extends Client {
   /**
-   * Pushes events as they commit. It is for latency: nothing that arrives on
-   * the stream proves that a cache is up to date. After any end of the stream,
-   * open it again with the position reached.
+   * Streams events as they are committed, for low latency. Stream messages never prove that a cache
+   * is up to date; only SyncRevocations does. Whenever the stream ends, reopen it from the last
+   * position received.
    */
   watchRevocations(
     request: WatchRevocationsRequest,
@@ -1924,10 +1921,10 @@ export interface RevocationServiceClient extends Client {
     options?: Partial<CallOptions>,
   ): ClientReadableStream<WatchRevocationsResponse>;
   /**
-   * Returns the events after the caller's position and the heads of the log,
-   * read after the request arrived. It is for safety: it renews the caller's
-   * lease, counted from when the request was sent. It works through any load
-   * balancer and any replica, with or without a stream.
+   * Returns the events after the client's position, and each partition's head. The response renews
+   * the client's lease (its permission to use its cache) for the staleness bound, counted from when
+   * the request was sent. Any authority instance can serve this call, with or without an open
+   * stream.
    */
   syncRevocations(
     request: SyncRevocationsRequest,

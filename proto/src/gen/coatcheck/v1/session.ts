@@ -8,15 +8,15 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Timestamp } from "../../google/protobuf/timestamp.js";
 
-/** The states of a session. Only an ACTIVE one can be used. */
+/** The state of a session. Only an ACTIVE session can be used. */
 export const SessionState = {
-  /** UNSPECIFIED - Not used. */
+  /** UNSPECIFIED - Never the state of a session. */
   UNSPECIFIED: 0,
-  /** ACTIVE - It can be used. */
+  /** ACTIVE - The session has not ended. */
   ACTIVE: 1,
-  /** REVOKED - It was ended on purpose. Final. */
+  /** REVOKED - The session was revoked. This state is final. */
   REVOKED: 2,
-  /** EXPIRED - It was ended by a clock. Final. */
+  /** EXPIRED - The session passed its idle or absolute deadline. This state is final. */
   EXPIRED: 3,
 } as const;
 
@@ -29,15 +29,15 @@ export namespace SessionState {
   export type EXPIRED = typeof SessionState.EXPIRED;
 }
 
-/** The effects of a difference between the binding and the device. */
+/** What happens when a field of `binding` differs from the session's device. */
 export const BindingMode = {
   /** UNSPECIFIED - The same as OFF. */
   UNSPECIFIED: 0,
-  /** OFF - It is not compared. */
+  /** OFF - The field is not compared. */
   OFF: 1,
-  /** WARN - It is reported in `binding_warnings` and accepted. */
+  /** WARN - The token is accepted, and `binding_warnings` lists the field. */
   WARN: 2,
-  /** ENFORCE - The outcome is BINDING_MISMATCH. */
+  /** ENFORCE - The token is rejected with the outcome BINDING_MISMATCH. */
   ENFORCE: 3,
 } as const;
 
@@ -50,37 +50,34 @@ export namespace BindingMode {
   export type ENFORCE = typeof BindingMode.ENFORCE;
 }
 
-/** The answer to "may this token be used?". */
+/** The result of checking a token. */
 export const ValidationOutcome = {
-  /** UNSPECIFIED - Not used. */
+  /** UNSPECIFIED - Never returned. */
   UNSPECIFIED: 0,
-  /** VALID - It may. */
+  /** VALID - The token is valid. */
   VALID: 1,
-  /** MALFORMED - It is not a token of ours: wrong shape or checksum. The store was not asked. */
+  /** MALFORMED - The token has the wrong format or checksum, so the store was not queried. */
   MALFORMED: 2,
-  /**
-   * NOT_FOUND - No such session, another tenant's, another audience's, or a secret that
-   * never belonged to it.
-   */
+  /** NOT_FOUND - The session does not exist, belongs to another tenant or audience, or never had this token. */
   NOT_FOUND: 3,
-  /** EXPIRED_IDLE - It was not used for longer than its idle timeout. */
+  /** EXPIRED_IDLE - The session was inactive for longer than its idle timeout. */
   EXPIRED_IDLE: 4,
-  /** EXPIRED_ABSOLUTE - It reached its absolute deadline. */
+  /** EXPIRED_ABSOLUTE - The session reached its absolute deadline. */
   EXPIRED_ABSOLUTE: 5,
-  /** REVOKED - It was revoked. */
+  /** REVOKED - The session was revoked. */
   REVOKED: 6,
   /**
-   * ROTATED - The token was replaced by a newer one. The session may well be alive: do
-   * not clear the user's cookie on this answer.
+   * ROTATED - A newer token has replaced this one. The session may still be active, so do not clear the
+   * user's cookie.
    */
   ROTATED: 7,
-  /** BINDING_MISMATCH - The session is alive and was presented from another device. */
+  /** BINDING_MISMATCH - The session is active, but the token was presented from a different device. */
   BINDING_MISMATCH: 8,
-  /** INSUFFICIENT_AAL - The session is alive and below `min_aal`, or without a required method. */
+  /** INSUFFICIENT_AAL - The session is active, but does not satisfy `min_aal` or `required_amr`. */
   INSUFFICIENT_AAL: 9,
   /**
-   * AUTHENTICATION_TOO_OLD - The session is alive and the subject's authentication is older than
-   * `max_auth_age`, or its age is not known.
+   * AUTHENTICATION_TOO_OLD - The session is active, but the user authenticated more than `max_auth_age` ago or at an unknown
+   * time.
    */
   AUTHENTICATION_TOO_OLD: 10,
 } as const;
@@ -101,27 +98,30 @@ export namespace ValidationOutcome {
   export type AUTHENTICATION_TOO_OLD = typeof ValidationOutcome.AUTHENTICATION_TOO_OLD;
 }
 
-/** The reasons for which a session is revoked. */
+/** Why a session was revoked. */
 export const RevocationReason = {
-  /** UNSPECIFIED - None was given. */
+  /** UNSPECIFIED - No reason was given. */
   UNSPECIFIED: 0,
   /** USER_LOGOUT - The user logged out. */
   USER_LOGOUT: 1,
-  /** ADMIN - An administrator ended it. */
+  /** ADMIN - An administrator revoked the session. */
   ADMIN: 2,
   /** CREDENTIAL_CHANGE - A password or another credential changed. */
   CREDENTIAL_CHANGE: 3,
   /** ACCOUNT_DISABLED - The account was disabled or deleted. */
   ACCOUNT_DISABLED: 4,
-  /** LIMIT_EXCEEDED - The subject was over its session limit. */
+  /** LIMIT_EXCEEDED - The session was evicted to enforce a session limit. */
   LIMIT_EXCEEDED: 5,
-  /** TOKEN_REUSE - A retired token was used to rotate: two parties hold tokens of one session. */
+  /**
+   * TOKEN_REUSE - A token was presented for rotation or recovery after it had been replaced, which suggests
+   * theft.
+   */
   TOKEN_REUSE: 6,
-  /** SECURITY_POLICY - A security policy ended it. */
+  /** SECURITY_POLICY - A security policy required the revocation. */
   SECURITY_POLICY: 7,
-  /** CLIENT_DISCONNECT - The client disconnected for good. */
+  /** CLIENT_DISCONNECT - The client disconnected permanently. */
   CLIENT_DISCONNECT: 8,
-  /** REPLACED - Another session took over, at login or recovery. */
+  /** REPLACED - A login or a recovery replaced the session with a new one. */
   REPLACED: 9,
 } as const;
 
@@ -140,17 +140,20 @@ export namespace RevocationReason {
   export type REPLACED = typeof RevocationReason.REPLACED;
 }
 
-/** The kinds of parties that end a session, in the words of CAEP. */
+/**
+ * Who initiated a revocation. The values are those of OpenID CAEP (Continuous Access Evaluation
+ * Profile).
+ */
 export const InitiatingEntity = {
-  /** UNSPECIFIED - None was given. */
+  /** UNSPECIFIED - The initiator was not stated. */
   UNSPECIFIED: 0,
-  /** ADMIN - An administrator. */
+  /** ADMIN - An administrator initiated it. */
   ADMIN: 1,
-  /** USER - The user. */
+  /** USER - The user initiated it. */
   USER: 2,
-  /** POLICY - A policy. */
+  /** POLICY - A policy initiated it. */
   POLICY: 3,
-  /** SYSTEM - The system itself. */
+  /** SYSTEM - The system initiated it. */
   SYSTEM: 4,
 } as const;
 
@@ -165,21 +168,21 @@ export namespace InitiatingEntity {
 }
 
 /**
- * The occasions on which a token is rotated. Every one but PERIODIC is a defence
- * against session fixation: all older tokens of the session die at once.
+ * Why a token is rotated. Every trigger except PERIODIC invalidates the session's older tokens
+ * immediately, to prevent session fixation.
  */
 export const RotationTrigger = {
-  /** UNSPECIFIED - Refused: read as PERIODIC it would switch the fixation defence off. */
+  /** UNSPECIFIED - Rejected, because defaulting to PERIODIC would disable the protection against session fixation. */
   UNSPECIFIED: 0,
-  /** PERIODIC - Routine. The previous token stays valid for the grace period. */
+  /** PERIODIC - A routine rotation. The previous token stays valid for the policy's grace period. */
   PERIODIC: 1,
   /** LOGIN - The user logged in. */
   LOGIN: 2,
-  /** REAUTHENTICATION - The user proved again who they are. */
+  /** REAUTHENTICATION - The user authenticated again. */
   REAUTHENTICATION: 3,
-  /** PRIVILEGE_CHANGE - The user's rights changed. */
+  /** PRIVILEGE_CHANGE - The user's privileges changed. */
   PRIVILEGE_CHANGE: 4,
-  /** CREDENTIAL_CHANGE - A credential of the user changed. */
+  /** CREDENTIAL_CHANGE - The user's password or another credential changed. */
   CREDENTIAL_CHANGE: 5,
 } as const;
 
@@ -194,114 +197,99 @@ export namespace RotationTrigger {
   export type CREDENTIAL_CHANGE = typeof RotationTrigger.CREDENTIAL_CHANGE;
 }
 
-/**
- * A session: the coat behind the counter. The token is the ticket and is not in
- * here.
- */
+/** The record of one login or visit. It does not contain the session's token. */
 export interface Session {
   /**
-   * Public handle: two hex digits of the partition and 22 random base62
-   * characters. Safe to log, useless as a credential, never reused.
+   * The public id: the partition as two hex digits, then 22 random base62 characters. It is safe to
+   * log, cannot be used to authenticate, and is never reused.
    */
   sessionId?:
     | string
     | undefined;
-  /** The tenant the session belongs to. It never changes. */
+  /** The tenant that owns the session. It never changes. */
   tenantId?:
     | string
     | undefined;
-  /**
-   * The subject that the session is for. Empty for an anonymous session. It
-   * never changes.
-   */
+  /** The user that the session belongs to, or empty for an anonymous session. It never changes. */
   subject?:
     | string
     | undefined;
-  /** The state, which says if the session can be used. */
+  /** Whether the session is active, revoked or expired. */
   state?:
     | SessionState
     | undefined;
   /**
-   * The time of its creation, by the store's clock. A recovered session keeps that
-   * of the one it took over from.
+   * When the session was created, by the store's clock. A recovered session inherits this time from
+   * the original.
    */
   createdAt?:
     | Timestamp
     | undefined;
-  /**
-   * The time at which the subject last proved who they are, as the issuer said.
-   * Absent where the issuer did not say.
-   */
+  /** When the user last authenticated. Unset if the login service did not report it. */
   authenticatedAt?:
     | Timestamp
     | undefined;
-  /** The last recorded use. At most one touch interval behind the real one. */
+  /** The last recorded activity. It can lag by up to the policy's touch interval. */
   lastSeenAt?:
     | Timestamp
     | undefined;
-  /**
-   * The time at which the session ends if it is not used. Absent where the
-   * policy has no idle timeout.
-   */
+  /** When the session expires without further activity. Unset if it has no idle timeout. */
   idleExpiresAt?:
     | Timestamp
     | undefined;
-  /** The time at which the session ends however much it is used. */
+  /** When the session expires regardless of activity. */
   absoluteExpiresAt?:
     | Timestamp
     | undefined;
-  /** The last change of the session's facts. A touch is not a change. */
+  /** When UpdateSession last changed the session, or else when it was created. */
   updatedAt?:
     | Timestamp
     | undefined;
-  /** Starts at 1 and grows by one with every change of the facts. */
+  /** Starts at 1 and increases by one with each change to the session's data. */
   version?:
     | bigint
     | undefined;
-  /** The policy the session was created under. */
+  /** The policy that the session was created under. */
   policy?:
     | string
     | undefined;
-  /** The application that asked for the session. */
+  /** The application that the session was created for. */
   clientId?:
     | string
     | undefined;
-  /** The service and instance that created it. */
+  /** The service and instance that created the session. */
   origin?:
     | string
     | undefined;
-  /** The device it was created on, as the issuer described it. */
+  /** The device that the session was created on. */
   device?:
     | Device
     | undefined;
-  /** The parts of the device that a validation compares. */
+  /** Which device fields a validation compares with the request's `binding`. */
   bindingPolicy?:
     | BindingPolicy
     | undefined;
-  /** Authenticator assurance level, 0 (not stated) to 3. */
+  /** The authenticator assurance level, from 0 (not stated) to 3. */
   aal?:
     | number
     | undefined;
-  /** Authentication methods, as in RFC 8176. */
+  /** The authentication methods used, as in RFC 8176. */
   amr?:
     | string[]
     | undefined;
-  /**
-   * The party that acts for the subject (impersonation, support), empty where
-   * nobody does.
-   */
+  /** The party that acts on the user's behalf, such as a support agent, if any. */
   actor?:
     | string
     | undefined;
-  /** Small facts of the application, at most 8 KiB in total. */
+  /** Application data: at most 64 entries and 8 KiB in total. */
   attributes?:
     | Map<string, string>
     | undefined;
-  /** The anonymous or recovered session this one took over from. */
+  /** The id of the session that this one replaced through a login or a recovery. */
   replacesSessionId?:
     | string
     | undefined;
-  /** The end of the session. Absent while it is ACTIVE. */
+  /** When and why the session ended. Unset while it is ACTIVE. */
   ended?: SessionEnd | undefined;
 }
 
@@ -310,72 +298,65 @@ export interface Session_AttributesEntry {
   value: string;
 }
 
-/**
- * The device a session lives on. All fields are what the issuer said; nothing
- * is derived from the connection.
- */
+/** The user's device, as reported by the login service. Nothing is derived from the gRPC connection. */
 export interface Device {
-  /** A stable identifier of the device, at most 128 bytes. */
+  /** A stable device identifier, at most 128 bytes. */
   id?:
     | string
     | undefined;
-  /** A name for people, at most 256 bytes. */
+  /** A display name, at most 256 bytes. */
   name?:
     | string
     | undefined;
-  /** The address of the device, at most 64 bytes. */
+  /** The device's IP address, at most 64 bytes. */
   ipAddress?:
     | string
     | undefined;
-  /** The user agent, at most 512 bytes. */
+  /** The device's user agent, at most 512 bytes. */
   userAgent?: string | undefined;
 }
 
-/** The parts of the device that a validation with a `binding` compares. */
+/** How a validation compares the request's `binding` with the session's device. */
 export interface BindingPolicy {
   /**
-   * The comparison of the address. One address has many texts: they are read, so
-   * that `::ffff:203.0.113.7` is 203.0.113.7, upper case is lower case, and a
-   * zone is passed over. A text that is no address is compared as text, and is
-   * never the same as an address.
+   * How to treat a different IP address. Addresses are parsed first: `::ffff:203.0.113.7` equals
+   * 203.0.113.7, and letter case and zone are ignored. An unparsable value is compared as a string
+   * and never equals a valid address.
    */
   ipAddress?:
     | BindingMode
     | undefined;
-  /** The comparison of the user agent. */
+  /** How to treat a different user agent. */
   userAgent?:
     | BindingMode
     | undefined;
-  /** The comparison of the device id. */
+  /** How to treat a different device id. */
   deviceId?:
     | BindingMode
     | undefined;
-  /** The leading bits of an IPv4 address that are compared, at most 32; 0: all. */
+  /** How many leading bits of an IPv4 address to compare, up to 32. 0 means all. */
   ipPrefixV4?:
     | number
     | undefined;
-  /** The leading bits of an IPv6 address that are compared, at most 128; 0: all. */
+  /** How many leading bits of an IPv6 address to compare, up to 128. 0 means all. */
   ipPrefixV6?: number | undefined;
 }
 
-/** The end of a session: its reason, its time and its author. */
+/** When and why a session ended. */
 export interface SessionEnd {
-  /**
-   * The reason of the revocation. UNSPECIFIED where a clock ended the session, or
-   * no reason was given.
-   */
+  /** Why the session was revoked. UNSPECIFIED if it expired or no reason was given. */
   reason?:
     | RevocationReason
     | undefined;
-  /** The time of the end, by the store's clock. */
+  /** When the session ended, by the store's clock. */
   at?:
     | Timestamp
     | undefined;
-  /** The kind of party that ended it. */
+  /** Who initiated the revocation. */
   initiatingEntity?:
     | InitiatingEntity
     | undefined;
-  /** A sentence for the user, as the revoker wrote it. */
+  /** The message for the user that was sent with the revocation. */
   reasonUser?: string | undefined;
 }
 

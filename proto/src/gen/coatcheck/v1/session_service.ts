@@ -33,21 +33,24 @@ import {
 } from "./session.js";
 
 /**
- * The stages of a revocation, each beyond the one before. A call that waits for
- * one ends with OK at its deadline at the latest, and `achieved` says how far the
- * revocation has come by then. A repeat with the same `request_id` waits again.
+ * How far a revocation has spread. A call waits for the requested stage, but returns OK by its
+ * deadline and reports the stage reached in `achieved`. A retry with the same `request_id` waits
+ * again.
+ *
+ * The response's `effective_within` holds whatever fails. It is unset if there is no bound, because
+ * a replaced Redis primary could keep serving requests indefinitely.
  */
 export const Propagation = {
   /** UNSPECIFIED - The same as COMMITTED. */
   UNSPECIFIED: 0,
-  /** COMMITTED - The store has it: every validation that starts now says no. */
+  /** COMMITTED - The store has the revocation, so the authority rejects the session from now on. */
   COMMITTED: 1,
   /**
-   * REPLICATED - Every replica of the store that is online has it: none can take over without
-   * it. Never reached where the store has no replicas.
+   * REPLICATED - Every online Redis replica also has the revocation, so promoting one cannot lose it. This stage
+   * is never reached without Redis replicas.
    */
   REPLICATED: 2,
-  /** EVERYWHERE - And no cache can accept the session any more. */
+  /** EVERYWHERE - The revocation is on any online Redis replicas, and no cache can still accept the session. */
   EVERYWHERE: 3,
 } as const;
 
@@ -60,13 +63,13 @@ export namespace Propagation {
   export type EVERYWHERE = typeof Propagation.EVERYWHERE;
 }
 
-/** Decides if a validation counts as a use. */
+/** Whether a validation counts as session activity. */
 export const TouchMode = {
   /** UNSPECIFIED - The same as TOUCH. */
   UNSPECIFIED: 0,
-  /** TOUCH - It does: a VALID outcome moves the idle deadline. */
+  /** TOUCH - A VALID outcome extends the session's idle deadline. */
   TOUCH: 1,
-  /** PEEK - It does not. Nothing is written. */
+  /** PEEK - The validation is read-only and does not extend the idle deadline. */
   PEEK: 2,
 } as const;
 
@@ -78,21 +81,27 @@ export namespace TouchMode {
   export type PEEK = typeof TouchMode.PEEK;
 }
 
-/** The answers to the import of one session. */
+/** The result of importing one session. */
 export const ImportOutcome = {
-  /** UNSPECIFIED - There is none: the item has an error. */
+  /** UNSPECIFIED - The item failed; see its `error`. */
   UNSPECIFIED: 0,
-  /** IMPORTED - This call created it. */
+  /** IMPORTED - This call created the session. */
   IMPORTED: 1,
-  /** PRESENT - It was imported before and lives. It stays as it is. */
+  /** PRESENT - The session was imported earlier and is still active. It was not changed. */
   PRESENT: 2,
-  /** ENDED - It has ended here, or was over a limit before. Final. */
+  /**
+   * ENDED - The session has already ended in Coatcheck, or an earlier import returned OVER_LIMIT. It will
+   * never be imported again.
+   */
   ENDED: 3,
-  /** EXPIRED - One of the deadlines in the request has passed. */
+  /** EXPIRED - The session was not imported because one of its deadlines has passed. */
   EXPIRED: 4,
-  /** OVER_LIMIT - Its subject or device is at its limit, and an import evicts nothing. Final. */
+  /**
+   * OVER_LIMIT - The subject or device is at its session limit, and imports never evict sessions. This session
+   * will never be imported.
+   */
   OVER_LIMIT: 5,
-  /** MISSING - A dry run would have created it. */
+  /** MISSING - In a dry run, the session does not exist yet and would be imported. */
   MISSING: 6,
 } as const;
 
@@ -110,52 +119,50 @@ export namespace ImportOutcome {
 
 /** The session to create. */
 export interface CreateSessionRequest {
-  /** Required, at most 128 bytes. */
+  /** Required. The tenant that will own the session. */
   tenantId?:
     | string
     | undefined;
   /**
-   * The subject that the session is for, at most 256 bytes. Empty creates an
-   * anonymous session, and its token is as valid as any. Take care that a login
-   * whose subject is missing does not end here: refuse it before the call, and
-   * let whoever wants an anonymous session say so.
+   * The user that the session is for. An empty subject creates an anonymous session with a valid
+   * token, so reject a login that lacks a user id before making this call.
    */
   subject?:
     | string
     | undefined;
-  /** Name of a configured policy. Empty is "default". */
+  /** The name of a configured policy. Empty selects "default". */
   policy?:
     | string
     | undefined;
-  /** The application that asks, at most 128 bytes. */
+  /** The application that the session is for, at most 128 bytes. */
   clientId?:
     | string
     | undefined;
-  /** The device the session will live on. */
+  /** The user's device. */
   device?:
     | Device
     | undefined;
-  /** The service and instance that create it, at most 128 bytes. */
+  /** The service and instance that create the session, at most 128 bytes. */
   origin?:
     | string
     | undefined;
-  /** Authenticator assurance level, 0 (not stated) to 3. */
+  /** The authenticator assurance level, from 0 (not stated) to 3. */
   aal?:
     | number
     | undefined;
-  /** Authentication methods, at most 16 of at most 32 characters. */
+  /** The authentication methods used: at most 16, each up to 32 characters. */
   amr?:
     | string[]
     | undefined;
-  /** The time at which the subject proved who they are. Not in the future. */
+  /** When the user authenticated. It must not be in the future. */
   authenticatedAt?:
     | Timestamp
     | undefined;
-  /** Small facts of the application, at most 8 KiB in total. */
+  /** Application data: at most 64 entries and 8 KiB in total. */
   attributes?:
     | Map<string, string>
     | undefined;
-  /** The party that acts for the subject, at most 256 bytes. */
+  /** The party that acts on the user's behalf, such as a support agent. At most 256 bytes. */
   actor?:
     | string
     | undefined;
@@ -164,13 +171,13 @@ export interface CreateSessionRequest {
     | string
     | undefined;
   /**
-   * 32 random bytes known to the caller alone. With it, and only with it, a
-   * repeat is handed the same token. It is never stored.
+   * 32 random bytes known only to the caller and never stored. A retry receives the same token only
+   * if it sends the same secret.
    */
   retrySecret?:
     | Buffer
     | undefined;
-  /** A shorter life than the policy gives. */
+  /** Shortens the policy's timeouts for this session. */
   lifetime?: SessionLifetime | undefined;
 }
 
@@ -180,22 +187,22 @@ export interface CreateSessionRequest_AttributesEntry {
 }
 
 /**
- * A shorter life for one session than its policy gives. Nothing here makes it
- * longer: of each two times the shorter one holds, and the session says which.
- * An authority of before does not know of it and gives what the policy does.
+ * Shortens the policy's timeouts for one session. It cannot extend them, and the returned session
+ * shows the resulting deadlines. An older authority that does not support this message applies the
+ * policy unchanged.
  */
 export interface SessionLifetime {
-  /** The longest time between two uses, at least a second. */
+  /** The session expires after this long without activity. At least one second. */
   idleTimeout?:
     | Duration
     | undefined;
-  /** The longest life however much it is used, at least a second. */
+  /** The session expires after this long regardless of activity. At least one second. */
   absoluteTimeout?:
     | Duration
     | undefined;
   /**
-   * The end at the latest, by the authority's clock, such as that of the login at
-   * an identity provider. In the future.
+   * The latest time at which the session may expire, such as the end of the login at an identity
+   * provider. It must be in the future by the authority's clock.
    */
   notAfter?: Timestamp | undefined;
 }
@@ -206,101 +213,93 @@ export interface CreateSessionResponse {
   session?:
     | Session
     | undefined;
-  /** The bearer secret. Shown here and never again. */
+  /** The secret bearer token. It cannot be read back later. */
   token?:
     | string
     | undefined;
-  /** A single-use secret for RecoverSession, where the policy allows recovery. */
+  /** A single-use secret for RecoverSession. Empty unless the policy allows recovery. */
   recoveryToken?:
     | string
     | undefined;
   /**
-   * The sessions that had to go so that this one fits. Where the subject had far
-   * more than its limit, what was above the limit ended before, and is told by
-   * its events alone.
+   * The ids of sessions revoked to enforce the session limit. If the subject was already far above
+   * the limit, the excess is revoked first and reported only in the revocation log.
    */
   evicted?:
     | string[]
     | undefined;
-  /** The head of the log when the session was created. */
+  /** The newest revision of the partition's log when the session was created. */
   revision?: Revision | undefined;
 }
 
 /**
- * The device that presents a token, to be compared with the session's as far as
- * the session's binding policy says. A field that is enforced and missing here
- * is a mismatch.
+ * The device that presented a token. It is compared with the session's device according to the
+ * session's `binding_policy`. Omitting an enforced field counts as a mismatch.
  */
 export interface Binding {
-  /** The address the request came from. */
+  /** The IP address that the user's request came from. */
   ipAddress?:
     | string
     | undefined;
-  /** The user agent of the request. */
+  /** The user agent of the user's request. */
   userAgent?:
     | string
     | undefined;
-  /** The device id of the request. */
+  /** The device id in the user's request. */
   deviceId?: string | undefined;
 }
 
 /**
- * The conditions that a session must meet beyond being alive. All of them must
- * hold, and a fact that is not known does not hold.
+ * Authentication requirements, all of which must be met. A requirement fails if the session lacks
+ * the data to check it.
  */
 export interface Requirements {
-  /** The least assurance level, 0 to 3. */
+  /** The minimum authenticator assurance level, from 0 to 3. */
   minAal?:
     | number
     | undefined;
-  /** The greatest age of the authentication. */
+  /** The maximum time since the user authenticated. */
   maxAuthAge?:
     | Duration
     | undefined;
-  /** Methods that must all have been used. */
+  /** The user must have used all of these authentication methods. */
   requiredAmr?: string[] | undefined;
 }
 
 /**
- * A session that a caller follows for as long as a connection lives, named so that
- * no rotation of its token takes the name away.
+ * Identifies a session without its token, so that a long-lived connection can keep checking it
+ * across periodic token rotations.
  */
 export interface FollowedSession {
-  /** Required. */
+  /** Required. The session to check. */
   sessionId?:
     | string
     | undefined;
-  /** Required: the `token_family` of the last VALID answer. */
+  /** Required. The `token_family` from the last VALID response. */
   tokenFamily?: Revision | undefined;
 }
 
-/** The tenants among which the session of a token is looked for. */
+/** The tenants in which to look for a token's session. */
 export interface AnyTenant {
-  /** At most 64, each one the caller's own; none means all that the caller has. */
+  /** At most 64 of the caller's tenants. Empty means all of them. */
   tenantIds?: string[] | undefined;
 }
 
 /** The token to validate. */
 export interface ValidateSessionRequest {
-  /**
-   * Required, but empty with `any_tenant`. A token of another tenant is
-   * NOT_FOUND.
-   */
+  /** The session's tenant. Set either this or `any_tenant`. A token of another tenant is NOT_FOUND. */
   tenantId?:
     | string
     | undefined;
-  /** The token as the user presented it. Empty where `followed` is given. */
+  /** The token as the user presented it. It must be empty if `followed` is set. */
   token?:
     | string
     | undefined;
-  /** Says if this counts as a use. */
+  /** Whether this validation counts as session activity. */
   touch?:
     | TouchMode
     | undefined;
-  /**
-   * If there are any, the session's client id must be among them; otherwise
-   * NOT_FOUND. At most 16.
-   */
+  /** At most 16 client ids. If any are given, a session with a different client id is NOT_FOUND. */
   audienceClientIds?:
     | string[]
     | undefined;
@@ -308,314 +307,301 @@ export interface ValidateSessionRequest {
   binding?:
     | Binding
     | undefined;
-  /** The conditions that the session must meet. */
+  /** The authentication requirements that the session must meet. */
   requirements?:
     | Requirements
     | undefined;
   /**
-   * A revision the caller has seen. The answer is at least as new, or the call
-   * fails UNAVAILABLE with reason BEHIND.
+   * Requires a result at least as recent as this revision. Otherwise the call fails with
+   * UNAVAILABLE and the reason BEHIND.
    */
   minRevision?:
     | Revision
     | undefined;
   /**
-   * Asks about a followed session instead of a token, with PEEK alone. VALID
-   * where it is live and its token family is still this one; otherwise its end,
-   * or ROTATED, also where its family is not known. A session of another tenant
-   * is NOT_FOUND.
+   * Checks a session by id instead of by token, and requires TOUCH_MODE_PEEK. The outcome is
+   * ROTATED if the session is active but its token family has changed or is unknown. Other outcomes
+   * are as for a token.
    */
   followed?:
     | FollowedSession
     | undefined;
   /**
-   * In place of `tenant_id`, for a caller that learns the tenant from the
-   * answer. It costs one more read of the store. Not with `followed`, and not in
-   * a batch.
+   * Replaces `tenant_id` if the caller does not know the tenant, at the cost of one extra store
+   * read. It is not allowed with `followed` or in a batch.
    */
   anyTenant?: AnyTenant | undefined;
 }
 
-/** The answer for one token. */
+/** The result of validating one token. */
 export interface ValidateSessionResponse {
-  /** The answer. */
+  /** Whether the token is valid and, if not, why. */
   outcome?:
     | ValidationOutcome
     | undefined;
   /**
-   * The session, only if the outcome is VALID. Never with `followed`: whoever
-   * names an id alone is told that it lives, and not whose it is.
+   * The session, if the outcome is VALID. It is never set for a `followed` request, because an id
+   * alone must not reveal the session's owner.
    */
   session?:
     | Session
     | undefined;
   /**
-   * The head of the partition's log that the answer was computed at. A cache
-   * that has applied a later event covering the session must not keep it.
+   * The log revision at which this result was computed. Do not cache the result if you have applied
+   * a later event that affects the session.
    */
   asOf?:
     | Revision
     | undefined;
-  /** The revision the session was issued at. A cutoff above it ends the session. */
+  /**
+   * The log revision at which the session was issued. An event with a higher `cutoff` revokes the
+   * session if it targets it.
+   */
   issued?:
     | Revision
     | undefined;
   /**
-   * The time for which the answer stays true if nothing happens: the least of
-   * what is left of the idle timeout, the absolute timeout and a rotation's
-   * grace.
+   * The time until the token expires without further activity: the earliest of the idle deadline,
+   * the absolute deadline and the end of a rotation's grace period.
    */
   validFor?:
     | Duration
     | undefined;
   /**
-   * The token is a previous one in its grace period: rotate again to get the
-   * current one.
+   * True if the token was replaced but is still in its grace period. A PERIODIC rotation with it
+   * returns the current token.
    */
   superseded?:
     | boolean
     | undefined;
-  /** The time since the subject proved who they are. Absent where not known. */
+  /** The time since the user authenticated. Unset if unknown. */
   authenticationAge?:
     | Duration
     | undefined;
-  /** True if the answer may be kept. */
+  /** True if the client may cache this result. */
   cacheable?:
     | boolean
     | undefined;
   /**
-   * The staleness bound L of the deployment: how long after its request was
-   * sent this answer may be used without a newer Sync.
+   * The staleness bound: how long this result may be used without a newer SyncRevocations, counted
+   * from when the request was sent.
    */
   maxStaleness?:
     | Duration
     | undefined;
-  /** The end of the session, where it has one. */
+  /** When and why the session ended, if it has. */
   ended?:
     | SessionEnd
     | undefined;
-  /** The fields of `binding` that differ where the policy only warns. */
+  /** The fields of `binding` that differ from the session's device and are in WARN mode. */
   bindingWarnings?:
     | string[]
     | undefined;
   /**
-   * Only if VALID: the token family, named by the revision of the session's last
-   * rotation that was not PERIODIC, or of its creation before the first. Absent
-   * where it is not known: the session, or its token, was made by a version of
-   * before.
+   * The value to send in `FollowedSession`: the revision of the session's last non-periodic
+   * rotation, or else of its creation. Set only if the outcome is VALID, and unset if an older
+   * server version issued the session or token.
    */
   tokenFamily?:
     | Revision
     | undefined;
   /**
-   * Only with `followed` and EXPIRED_IDLE: the time for which the session can
-   * still be recovered. Absent where it cannot.
+   * How much longer the session can be recovered. Set only for a `followed` request with the
+   * outcome EXPIRED_IDLE, if recovery is possible.
    */
   recoverableFor?: Duration | undefined;
 }
 
-/** Tokens to validate. */
+/** The tokens to validate. */
 export interface BatchValidateSessionsRequest {
-  /** At most 256. */
+  /** The validations to perform, at most 256. */
   items?: ValidateSessionRequest[] | undefined;
 }
 
-/** The answers, in the order of the items. */
+/** The results of a batch of validations. */
 export interface BatchValidateSessionsResponse {
-  /** As many as there were items. */
+  /** One result per item, in request order. */
   items?: BatchValidateSessionsResponse_Item[] | undefined;
 }
 
-/** One answer for one item. */
+/** The result of one validation in the batch. */
 export interface BatchValidateSessionsResponse_Item {
-  /** Either the answer or what went wrong with this item alone. */
+  /** Each item succeeds or fails independently of the others. */
   result?:
     | //
-    /** The answer. */
+    /** The validation result. */
     { $case: "response"; value: ValidateSessionResponse }
     | //
-    /** The error of this item. */
+    /** The error, if this item failed. */
     { $case: "status"; value: Status }
     | undefined;
 }
 
-/** Uses to record. */
+/** The session activity to record. */
 export interface TouchSessionsRequest {
-  /** At most 1,000. */
+  /** The sessions that were used, at most 1,000. */
   items?: TouchSessionsRequest_Item[] | undefined;
 }
 
-/** One use. */
+/** The latest activity of one session. */
 export interface TouchSessionsRequest_Item {
   /** The session that was used. */
   sessionId?:
     | string
     | undefined;
-  /** SHA-256 over the characters of the token that was used, 32 bytes. */
+  /** The 32-byte SHA-256 digest of the whole token string. */
   tokenSha256?:
     | Buffer
     | undefined;
-  /** The time since it was used. A duration, so no clock is shared. */
+  /** The time since the activity. A duration avoids comparing clocks. */
   idleFor?:
     | Duration
     | undefined;
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId?: string | undefined;
 }
 
-/** The result of recording the uses. */
+/** The result of recording session activity. */
 export interface TouchSessionsResponse {
   /**
-   * One outcome for one item, in order: VALID where the session is live and
-   * that token belongs to it.
+   * One outcome per item, in order. VALID means that the session is active and the token belongs to
+   * it.
    */
   outcomes?: ValidationOutcome[] | undefined;
 }
 
-/** Refusals that a cache found since its last report. */
+/** The tokens that a client rejected from its cache since its last report. */
 export interface ReportRefusalsRequest {
-  /** Required: the tenant of all the sessions. */
+  /** Required. The tenant of all the reported sessions. */
   tenantId?:
     | string
     | undefined;
-  /** At most 64, and no two of one session and outcome. */
+  /** The binding mismatches, for at most 64 distinct sessions. */
   items?:
     | ReportRefusalsRequest_Item[]
     | undefined;
-  /** The number of further refusals, of sessions that `items` had no room for. */
+  /** The number of further binding mismatches that did not fit in `items`. */
   omitted?:
     | number
     | undefined;
-  /** The routine refusals. */
+  /** The totals of all other rejections, by outcome. */
   counts?: ReportRefusalsRequest_OutcomeCount[] | undefined;
 }
 
-/** The refusals of one session with one outcome. */
+/** The binding mismatches of one session. They are written to the audit trail. */
 export interface ReportRefusalsRequest_Item {
-  /** The session whose token was presented. */
+  /** The session whose token was rejected. */
   sessionId?:
     | string
     | undefined;
   /**
-   * BINDING_MISMATCH, which is how a stolen token looks. The other refusals
-   * are routine, and are told as numbers.
+   * Must be BINDING_MISMATCH, which can indicate a stolen token. Report other outcomes in
+   * `counts`.
    */
   outcome?:
     | ValidationOutcome
     | undefined;
-  /** The number of refusals, 1 to 1,000,000. */
+  /** The number of rejections, from 1 to 1,000,000. */
   count?:
     | number
     | undefined;
-  /**
-   * The fields of the binding that are enforced and differed: `ip_address`,
-   * `user_agent`, `device_id`.
-   */
+  /** The enforced fields that differed: any of `ip_address`, `user_agent` and `device_id`. */
   bindingFields?: string[] | undefined;
 }
 
-/**
- * The refusals of all sessions with one outcome. They are counted, and leave
- * no entry in the audit trail.
- */
+/** The total rejections with one outcome. They appear in metrics but not in the audit trail. */
 export interface ReportRefusalsRequest_OutcomeCount {
-  /** Neither VALID nor BINDING_MISMATCH, and each once. */
+  /** Any outcome except VALID and BINDING_MISMATCH. Each may appear only once. */
   outcome?:
     | ValidationOutcome
     | undefined;
-  /** The number of them, 1 to 1,000,000. */
+  /** The number of rejections, from 1 to 1,000,000. */
   count?: number | undefined;
 }
 
-/** The refusals were taken. */
+/** Acknowledges the report. */
 export interface ReportRefusalsResponse {
 }
 
 /** The session to read. */
 export interface GetSessionRequest {
-  /** Required. */
+  /** Required. The session to read. */
   sessionId?:
     | string
     | undefined;
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId?:
     | string
     | undefined;
-  /**
-   * The subject that the session must be for, at most 256 bytes; otherwise
-   * NOT_FOUND. Present and empty: it must be anonymous. Only with `tenant_id`.
-   */
+  /** If set, a session of another subject is NOT_FOUND. */
   subject?:
     | string
     | undefined;
   /**
-   * Only the attributes with these keys, at most 64, and those of
-   * `attribute_prefix`. Without either: all.
+   * The keys of the attributes to return, at most 64. If this and `attribute_prefix` are both
+   * empty, all attributes are returned.
    */
   attributeKeys?:
     | string[]
     | undefined;
   /**
-   * Only the attributes whose keys begin with this, such as the category
-   * "ui_state/", and those of `attribute_keys`. At most 128 bytes.
+   * Returns the attributes whose keys have this prefix, such as "ui_state/", in addition to
+   * `attribute_keys`. At most 128 bytes.
    */
   attributePrefix?:
     | string
     | undefined;
-  /** True if the earlier versions of the attributes are wanted too. */
+  /** Also returns earlier versions of the attributes. */
   includeHistory?: boolean | undefined;
 }
 
-/** The session. */
+/** The requested session. */
 export interface GetSessionResponse {
-  /** The session, with `ended` where it has ended. */
+  /** The session. Its `ended` field is set if it has ended. */
   session?:
     | Session
     | undefined;
-  /** Present with `include_history`, unless the authority knows of no history. */
+  /**
+   * Earlier attribute versions, if `include_history` was set and the authority's version supports
+   * it.
+   */
   history?:
     | AttributeHistory
     | undefined;
-  /** The extent of its use. ListAuditEvents has its timeline. */
+  /** The session's age and activity count. ListAuditEvents returns its timeline. */
   usage?: SessionUsage | undefined;
 }
 
-/** The extent to which a session was used. */
+/** How long and how often a session was used. */
 export interface SessionUsage {
-  /** The time from its creation to now, or to its end. */
+  /** The time from the session's creation until its end, or until now if it is active. */
   age?:
     | Duration
     | undefined;
   /**
-   * The uses that were written. A use is written at most once in the touch interval
-   * of the policy, so there were at least as many.
+   * How many times activity was recorded. This is a lower bound on requests, because activity is
+   * recorded at most once per touch interval of the policy.
    */
   recordedUses?: bigint | undefined;
 }
 
-/** The attributes that a session had before its last updates. */
+/** Earlier versions of a session's attributes. */
 export interface AttributeHistory {
-  /** Newest first, as many as the policy's `history_versions` at most. */
+  /** The versions, newest first, up to the policy's `history_versions`. */
   entries?: AttributeHistory_Entry[] | undefined;
 }
 
 /** The attributes that one update replaced. */
 export interface AttributeHistory_Entry {
-  /** The version of the session just before that update. */
+  /** The session's version just before the update. */
   version?:
     | bigint
     | undefined;
-  /** The `updated_at` of that version. */
+  /** The session's `updated_at` at that version. */
   updatedAt?:
     | Timestamp
     | undefined;
-  /** Filtered as those of the session are. */
+  /** The attributes at that version, filtered by `attribute_keys` and `attribute_prefix`. */
   attributes?: Map<string, string> | undefined;
 }
 
@@ -626,57 +612,57 @@ export interface AttributeHistory_Entry_AttributesEntry {
 
 /** The subject whose sessions to list. */
 export interface ListSessionsRequest {
-  /** Required. */
+  /** Required. The subject's tenant. */
   tenantId?:
     | string
     | undefined;
-  /** Required: anonymous sessions are in no index. */
+  /** Required. Anonymous sessions cannot be listed. */
   subject?:
     | string
     | undefined;
-  /** At most 500; 0 is 50. A page may be shorter and still not be the last. */
+  /** The page size, at most 500. 0 means 50. A shorter page is not necessarily the last. */
   pageSize?:
     | number
     | undefined;
-  /** The `next_page_token` of the page before. */
+  /** The previous page's `next_page_token`. */
   pageToken?:
     | string
     | undefined;
-  /** Only those on the device with this id, at most 128 bytes. Empty: on any. */
+  /** Lists only the sessions on this device. At most 128 bytes. */
   deviceId?: string | undefined;
 }
 
-/** A page of live sessions. */
+/** A page of active sessions. */
 export interface ListSessionsResponse {
-  /** Oldest first. */
+  /** The sessions, oldest first. */
   sessions?:
     | Session[]
     | undefined;
-  /** Empty on the last page. */
+  /** The next page's token, empty on the last page. */
   nextPageToken?: string | undefined;
 }
 
-/** The session to change, and the attributes. */
+/** The attribute changes to apply to a session. */
 export interface UpdateSessionRequest {
-  /** Required, unless `owned_session_id` is given. */
+  /** The session to update. Set either this or `owned_session_id`. */
   sessionId?:
     | string
     | undefined;
-  /** Attributes to set. */
+  /** The attributes to add or overwrite. */
   set?:
     | Map<string, string>
     | undefined;
-  /** Attributes to remove. Not one that is also set. */
+  /** The keys of the attributes to remove. A key must not also be in `set`. */
   remove?:
     | string[]
     | undefined;
-  /** If given, the session must be at this version; otherwise ABORTED. */
+  /** If set, the call fails with ABORTED unless the session has this version. */
   expectedVersion?:
     | bigint
     | undefined;
   /**
-   * True if caches must forget what they hold of the session. Without it they
-   * may show the old attributes until they next ask.
+   * If true, caches are notified to drop the session. Otherwise they may serve the old attributes
+   * until they next revalidate it.
    */
   invalidateCaches?:
     | boolean
@@ -685,24 +671,17 @@ export interface UpdateSessionRequest {
   requestId?:
     | string
     | undefined;
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId?:
     | string
     | undefined;
-  /**
-   * The subject that the session must be for, at most 256 bytes; otherwise
-   * NOT_FOUND. Present and empty: it must be anonymous. Only with `tenant_id`.
-   */
+  /** If set, a session of another subject is NOT_FOUND. */
   subject?:
     | string
     | undefined;
   /**
-   * In place of `session_id`, where the caller relies on `tenant_id`, which is
-   * then required, and on `subject`: an authority that compares neither refuses
-   * the call.
+   * Replaces `session_id` so that an older authority rejects the call instead of ignoring the
+   * `tenant_id` and `subject` checks. Requires `tenant_id`.
    */
   ownedSessionId?: string | undefined;
 }
@@ -712,45 +691,42 @@ export interface UpdateSessionRequest_SetEntry {
   value: string;
 }
 
-/** The changed session. */
+/** The updated session. */
 export interface UpdateSessionResponse {
-  /** The session after the change. A change that changes nothing writes nothing. */
+  /** The session after the update. An update that changes no attribute leaves it as it was. */
   session?:
     | Session
     | undefined;
-  /** The revision of the CHANGED event, or the head where there was none. */
+  /** The revision of the CHANGED event, or the log's newest revision if no event was written. */
   revision?: Revision | undefined;
 }
 
-/** The token to rotate, and the occasion. */
+/**
+ * The token to rotate. A PERIODIC rotation must not set `bind_subject`, `aal`, `amr` or
+ * `authenticated_at`.
+ */
 export interface RotateSessionRequest {
   /** The token as the user presented it. */
   token?:
     | string
     | undefined;
-  /** Required. */
+  /** Required. Why the token is rotated. */
   trigger?:
     | RotationTrigger
     | undefined;
-  /**
-   * Binds an anonymous session to this subject: a new session with a new id.
-   * Not with PERIODIC.
-   */
+  /** Logs an anonymous session in as this subject, replacing it with a session that has a new id. */
   bindSubject?:
     | string
     | undefined;
-  /** The new assurance level, if it is given. Not with PERIODIC. */
+  /** If nonzero, the session's new authenticator assurance level. */
   aal?:
     | number
     | undefined;
-  /** The new authentication methods, if there are any. Not with PERIODIC. */
+  /** If not empty, the session's new authentication methods. */
   amr?:
     | string[]
     | undefined;
-  /**
-   * The time at which the subject proved who they are, if it is given. Not with
-   * PERIODIC.
-   */
+  /** If set, the new time at which the user authenticated. */
   authenticatedAt?:
     | Timestamp
     | undefined;
@@ -758,112 +734,102 @@ export interface RotateSessionRequest {
   requestId?:
     | string
     | undefined;
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * the outcome is NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId?:
     | string
     | undefined;
   /**
-   * The policy of the new session that `bind_subject` makes. Empty: the one that
-   * the anonymous session's policy names for logins, or else that policy itself.
+   * The policy of the session that `bind_subject` creates. It defaults to the `login_policy` of the
+   * anonymous session's policy, or else to that policy itself.
    */
   policy?:
     | string
     | undefined;
-  /**
-   * A shorter life of the new session than its policy gives. Only with
-   * `bind_subject`.
-   */
+  /** Shortens the new session's timeouts. Requires `bind_subject`. */
   lifetime?:
     | SessionLifetime
     | undefined;
   /**
-   * The device that the login came from. Absent: the anonymous session's. Only
-   * with `bind_subject`.
+   * The device that the user logged in from. It defaults to the anonymous session's device.
+   * Requires `bind_subject`.
    */
   device?: Device | undefined;
 }
 
-/** The successor. */
+/** The result of a token rotation. */
 export interface RotateSessionResponse {
-  /** VALID where a token was handed out; otherwise why not. */
+  /** VALID if a new token was issued, or else why the presented token was rejected. */
   outcome?:
     | ValidationOutcome
     | undefined;
-  /** The session after the rotation, only if VALID. */
+  /** The session after the rotation, if the outcome is VALID. */
   session?:
     | Session
     | undefined;
-  /** The new bearer secret, only if VALID. */
+  /** The new bearer token, if the outcome is VALID. */
   token?:
     | string
     | undefined;
-  /** The new recovery token, where the policy allows recovery. */
+  /** The new recovery token, if the policy allows recovery. */
   recoveryToken?:
     | string
     | undefined;
   /**
-   * The time for which the presented token stays valid: the grace period of a
-   * PERIODIC rotation, otherwise zero.
+   * How long the presented token stays valid: the grace period for a PERIODIC rotation, and zero
+   * otherwise.
    */
   previousValidFor?:
     | Duration
     | undefined;
   /**
-   * The revision of the CHANGED event, or of the REVOKED event where reuse was
-   * detected.
+   * The revision of the CHANGED event, or of the REVOKED event if token reuse was detected. With
+   * `bind_subject`, it is the revision of the new session.
    */
   revision?:
     | Revision
     | undefined;
-  /**
-   * The revision of the REVOKED event of the anonymous session that was
-   * replaced.
-   */
+  /** The revision of the REVOKED event for the anonymous session that `bind_subject` replaced. */
   replacedRevision?:
     | Revision
     | undefined;
-  /** The end of the session, where it has one. */
+  /** When and why the session ended, if it has. */
   ended?: SessionEnd | undefined;
 }
 
-/** The session to end, and the reason. */
+/** The session to revoke, and the reason. */
 export interface RevokeSessionRequest {
-  /** The session, by its public id or by a token of it. */
+  /** Identifies the session by its id or by one of its tokens. */
   target?:
     | //
-    /** The public id. */
+    /** The session to revoke. */
     { $case: "sessionId"; value: string }
     | //
-    /** A current, previous or retired token of the session. */
+    /** The session's current token, or one that a recent rotation replaced. */
     { $case: "token"; value: string }
     | //
     /**
-     * The public id, where the caller relies on `tenant_id`, which is then
-     * required, and on `subject`. An authority that compares neither finds no
-     * target and refuses the call. By `session_id` it would end anybody's.
+     * Replaces `session_id` so that an older authority rejects the call instead of ignoring the
+     * `tenant_id` and `subject` checks. Requires `tenant_id`.
      */
     { $case: "ownedSessionId"; value: string }
     | undefined;
-  /** The reason, which is kept with the session. */
+  /** The reason to store with the revoked session. */
   reason?:
     | RevocationReason
     | undefined;
-  /** The kind of party that has it ended. */
+  /** Who initiated the revocation. */
   initiatingEntity?:
     | InitiatingEntity
     | undefined;
-  /** A sentence for the record, at most 512 bytes. Never shown to the user. */
+  /** A note for the audit trail, never shown to the user. At most 512 bytes. */
   reasonAdmin?:
     | string
     | undefined;
-  /** A sentence for the user, at most 512 bytes. */
+  /** A message to show the user, at most 512 bytes. */
   reasonUser?:
     | string
     | undefined;
-  /** The stage that the revocation must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation?:
     | Propagation
     | undefined;
@@ -871,17 +837,13 @@ export interface RevokeSessionRequest {
   requestId?:
     | string
     | undefined;
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise it
-   * is not found. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is not found. */
   tenantId?:
     | string
     | undefined;
   /**
-   * The subject that the session must be for, at most 256 bytes; otherwise it
-   * is not found. Present and empty: it must be anonymous. Only with
-   * `tenant_id`. A page where users end their own sessions by id must send it.
+   * If set, a session of another subject is not found. Always set it when users revoke their own
+   * sessions by id.
    */
   subject?: string | undefined;
 }
@@ -889,79 +851,75 @@ export interface RevokeSessionRequest {
 /** The result of the revocation. */
 export interface RevokeSessionResponse {
   /**
-   * True if there is such a session, of that tenant and subject where they were
-   * given. A token with an unknown secret is not found, and changes nothing.
+   * True if the session exists and passed the ownership checks. An unknown token is not found and
+   * revokes nothing.
    */
   found?:
     | boolean
     | undefined;
-  /** It had been revoked before, at `revision`. */
+  /** True if the session had already been revoked, at `revision`. */
   alreadyRevoked?:
     | boolean
     | undefined;
   /**
-   * The revision of the REVOKED event. Where there is no record of such a
-   * session, that of a CHANGED event: a cache may hold what the store has
-   * forgotten, and asks anew. Such revocations have a rate (RATE_LIMITED).
+   * The revision of the REVOKED event. If the store has no record of the session, it is that of a
+   * CHANGED event, which makes caches drop any remaining copy. Such calls are rate-limited
+   * (RATE_LIMITED).
    */
   revision?:
     | Revision
     | undefined;
-  /** The stage that the revocation has reached. Never more than was confirmed. */
+  /** The propagation stage that was confirmed. */
   achieved?:
     | Propagation
     | undefined;
-  /**
-   * After this long no cache can accept the session, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the session. Unset if unbounded. */
   effectiveWithin?:
     | Duration
     | undefined;
   /**
-   * The session that the named one had been recovered as: it is the one that has
-   * ended, at `revision`. Empty where the named one was not recovered.
+   * If the requested session had been recovered, the id of its successor, which was revoked
+   * instead, at `revision`.
    */
   recoveredSessionId?: string | undefined;
 }
 
-/** The subject whose sessions to end. */
+/** The subject whose sessions to revoke. */
 export interface RevokeSubjectSessionsRequest {
-  /** Required. */
+  /** Required. The subject's tenant. */
   tenantId?:
     | string
     | undefined;
-  /** Required. */
+  /** Required. The user whose sessions to revoke. */
   subject?:
     | string
     | undefined;
-  /** The choice among the subject's sessions: the one to spare, or those to end. */
+  /** Narrows the revocation. If unset, all of the subject's sessions are revoked. */
   scope?:
     | //
-    /** Every session but this one: "log out everywhere but here". */
+    /** Keeps this session active, for "log out of all other devices". */
     { $case: "exceptSessionId"; value: string }
     | //
-    /** Only the sessions of this device. */
+    /** Revokes only the sessions on this device. */
     { $case: "deviceId"; value: string }
     | undefined;
-  /** The reason, which is kept with each session. */
+  /** The reason to store with the revoked sessions. */
   reason?:
     | RevocationReason
     | undefined;
-  /** The kind of party that has them ended. */
+  /** Who initiated the revocation. */
   initiatingEntity?:
     | InitiatingEntity
     | undefined;
-  /** A sentence for the record, at most 512 bytes. */
+  /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin?:
     | string
     | undefined;
-  /** A sentence for the user, at most 512 bytes. */
+  /** A message to show the user, at most 512 bytes. */
   reasonUser?:
     | string
     | undefined;
-  /** The stage that the revocation must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation?:
     | Propagation
     | undefined;
@@ -971,64 +929,60 @@ export interface RevokeSubjectSessionsRequest {
 
 /** The result of the revocation. */
 export interface RevokeSubjectSessionsResponse {
-  /** About how many sessions ended. */
+  /** The approximate number of sessions revoked. */
   revokedCountEstimate?:
     | bigint
     | undefined;
-  /** The revision of the last event. */
+  /** The revision of the last event that the call wrote. */
   revision?:
     | Revision
     | undefined;
-  /** The stage that the revocation has reached. */
+  /** The propagation stage that was confirmed. */
   achieved?:
     | Propagation
     | undefined;
-  /**
-   * After this long no cache can accept any of them, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin?: Duration | undefined;
 }
 
-/** The tenant whose sessions to end. */
+/** The tenant whose sessions to revoke. */
 export interface RevokeTenantSessionsRequest {
-  /** Required. */
+  /** Required. The tenant whose sessions to revoke. */
   tenantId?:
     | string
     | undefined;
-  /** Only sessions of this client. */
+  /** Revokes only sessions with this client id. */
   clientId?:
     | string
     | undefined;
   /**
-   * Only sessions created before this instant, by the store's clock. Not in the
+   * Revokes only sessions created before this time, by the store's clock. It must not be in the
    * future.
    */
   createdBefore?:
     | Timestamp
     | undefined;
-  /** Only count: the answer has `matched_estimate` and `sampled`, and nothing changes. */
+  /** Revokes nothing and returns only `matched_estimate` and `sampled`. */
   dryRun?:
     | boolean
     | undefined;
-  /** The reason, which is kept with each session. */
+  /** The reason to store with the revoked sessions. */
   reason?:
     | RevocationReason
     | undefined;
-  /** The kind of party that has them ended. */
+  /** Who initiated the revocation. */
   initiatingEntity?:
     | InitiatingEntity
     | undefined;
-  /** A sentence for the record, at most 512 bytes. */
+  /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin?:
     | string
     | undefined;
-  /** A sentence for the user, at most 512 bytes. */
+  /** A message to show the user, at most 512 bytes. */
   reasonUser?:
     | string
     | undefined;
-  /** The stage that the revocation must reach before the call returns. */
+  /** The propagation stage to wait for. */
   propagation?:
     | Propagation
     | undefined;
@@ -1036,119 +990,115 @@ export interface RevokeTenantSessionsRequest {
   requestId?: string | undefined;
 }
 
-/** The result of the revocation. OK only when every partition confirmed. */
+/** The result of the revocation, returned only if every partition confirmed it. */
 export interface RevokeTenantSessionsResponse {
-  /** About how many sessions ended, or would end. */
+  /** The approximate number of sessions revoked, or matched in a dry run. */
   matchedEstimate?:
     | bigint
     | undefined;
-  /** The revision of the event in each partition. */
+  /** The revision of the REVOKED event in each partition. */
   revisions?:
     | Revision[]
     | undefined;
-  /** The stage that the revocation has reached. */
+  /** The propagation stage that was confirmed. */
   achieved?:
     | Propagation
     | undefined;
-  /**
-   * After this long no cache can accept any of them, whatever fails.
-   * Absent: nothing bounds it, because a primary of the store that was replaced may
-   * go on answering.
-   */
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin?:
     | Duration
     | undefined;
   /**
-   * True of a dry run that had too many sessions to look at each: the number is an
-   * estimate from some of them, and 0 means few or none.
+   * True if a dry run extrapolated `matched_estimate` from a sample. An estimate of 0 then means
+   * few or none.
    */
   sampled?: boolean | undefined;
 }
 
-/** The session to recover, by its recovery token. */
+/** The session to recover, identified by its recovery token. */
 export interface RecoverSessionRequest {
-  /** The recovery token of a session that ended by idleness alone. */
+  /** The recovery token of a session that expired through inactivity. */
   recoveryToken?:
     | string
     | undefined;
-  /** Idempotency key. A repeat is handed the same tokens. */
+  /** Idempotency key. A retry returns the same tokens. */
   requestId?:
     | string
     | undefined;
-  /**
-   * The tenant that the session must belong to, at most 128 bytes; otherwise
-   * the outcome is NOT_FOUND. Empty: any tenant of the caller.
-   */
+  /** If set, a session of another tenant is NOT_FOUND. */
   tenantId?:
     | string
     | undefined;
   /**
-   * The version whose attributes the new session begins with: the last one, or one
-   * of the history. Any other is INVALID_ARGUMENT and spends nothing. 0: the last.
+   * The version of the attributes to restore, or 0 for the latest. A version that is not retained
+   * fails with INVALID_ARGUMENT and does not consume the recovery token.
    */
   restoreVersion?: bigint | undefined;
 }
 
-/** The recovered session. */
+/** The result of a recovery. */
 export interface RecoverSessionResponse {
   /**
-   * VALID where the session was recovered; a refusal is an answer too. ROTATED:
-   * it was recovered a moment ago. Later the presented token has been in other
-   * hands: REVOKED, and what it bought has ended, TOKEN_REUSE.
+   * VALID if the session was recovered, or else why not. Reusing a recovery token within 30 s
+   * returns ROTATED. Later reuse suggests theft: it returns REVOKED and revokes the recovered
+   * session with TOKEN_REUSE.
    */
   outcome?:
     | ValidationOutcome
     | undefined;
   /**
-   * The new session, only if VALID. It has the attributes of the old one, whose id
-   * is in `replaces_session_id`, and its `created_at`, `authenticated_at` and
-   * `absolute_expires_at`: nobody has proved anything since.
+   * The new session, if the outcome is VALID. The user has not authenticated again, so it inherits
+   * `created_at`, `authenticated_at` and `absolute_expires_at` along with the attributes.
+   * `replaces_session_id` identifies the old session.
    */
   session?:
     | Session
     | undefined;
-  /** The new bearer secret, only if VALID. */
+  /** The new bearer token, if the outcome is VALID. */
   token?:
     | string
     | undefined;
-  /** The revision of the REVOKED event of the old session, only if VALID. */
+  /** The revision of the old session's REVOKED event, if the outcome is VALID. */
   revision?:
     | Revision
     | undefined;
-  /** The new recovery token, only if VALID. The presented one is spent. */
+  /** The new recovery token, if the outcome is VALID. It replaces the presented one. */
   recoveryToken?:
     | string
     | undefined;
-  /** The sessions that had to go so that this one fits, as in CreateSession. */
+  /** The ids of sessions revoked to enforce the session limit. */
   evicted?:
     | string[]
     | undefined;
-  /** The end of the old session, where it cannot be recovered and has one. */
+  /** When and why the old session ended, if it cannot be recovered. */
   ended?:
     | SessionEnd
     | undefined;
   /**
-   * The `restore_version` that was applied, only if VALID. An authority that knows
-   * of no history says 0, and has taken the last attributes.
+   * The `restore_version` that was applied, if the outcome is VALID. An older authority without
+   * attribute history returns 0 and restores the latest attributes.
    */
   restoredVersion?: bigint | undefined;
 }
 
-/** A session of another store. */
+/** A session to import from another session store. */
 export interface ForeignSession {
-  /** Its id there, 16 to 512 bytes. A secret: only digests of it are stored. */
+  /**
+   * The session's id in the source store, 16 to 512 bytes. It is a secret, so only its digests are
+   * stored.
+   */
   foreignId?:
     | string
     | undefined;
   /**
-   * Required: the session that it becomes, without `tenant_id`, `request_id` and
-   * `retry_secret`. `lifetime` has the deadlines of the other store.
+   * Required. The session to create, without `tenant_id`, `request_id` and `retry_secret`. Put the
+   * source store's timeouts in `lifetime`.
    */
   session?:
     | CreateSessionRequest
     | undefined;
   /**
-   * The end unless it is used before, by the authority's clock. It needs
+   * When the session expires without further activity, by the authority's clock. Requires
    * `session.lifetime.idle_timeout`.
    */
   idleExpiresAt?: Timestamp | undefined;
@@ -1156,90 +1106,90 @@ export interface ForeignSession {
 
 /** The sessions to import. */
 export interface ImportSessionsRequest {
-  /** Required, at most 128 bytes. */
+  /** Required. The tenant that will own the sessions. */
   tenantId?:
     | string
     | undefined;
-  /** At most 64. Each is answered as if it were alone. */
+  /** The sessions, at most 64. Each succeeds or fails independently. */
   items?:
     | ForeignSession[]
     | undefined;
-  /** Writes nothing. Limits on the number of sessions are not looked at. */
+  /** Writes nothing and does not check limits on the number of sessions. */
   dryRun?: boolean | undefined;
 }
 
-/** The answer for one foreign session. */
+/** The result for one item of ImportSessions. */
 export interface ImportResult {
-  /** UNSPECIFIED where there is an error. */
+  /** What happened to the session. UNSPECIFIED if `error` is set. */
   outcome?:
     | ImportOutcome
     | undefined;
-  /** Its id here, if IMPORTED or PRESENT. One that has ENDED may have one. */
+  /** The Coatcheck session id. Set for IMPORTED and PRESENT, and sometimes for ENDED. */
   sessionId?:
     | string
     | undefined;
-  /** The failure of this item. Sending it again is always safe. */
+  /** The error, if this item failed. Retrying the item is always safe. */
   error?:
     | Status
     | undefined;
   /**
-   * True, if IMPORTED or MISSING, where its policy ends it sooner than the old store
-   * would, should it not be used.
+   * For IMPORTED and MISSING, true if the policy would expire the idle session sooner than the
+   * source store.
    */
   shortened?: boolean | undefined;
 }
 
-/** The answers to an import. */
+/** The results of an import. */
 export interface ImportSessionsResponse {
-  /** One for each item, in order. */
+  /** One result per item, in request order. */
   results?: ImportResult[] | undefined;
 }
 
-/** The old id to exchange. */
+/** Identifies the imported session to issue a token for. */
 export interface ExchangeSessionRequest {
-  /** Required. An id that was imported for another tenant is NOT_FOUND. */
+  /** Required. A session that was imported for another tenant is NOT_FOUND. */
   tenantId?:
     | string
     | undefined;
-  /** The session's id in the store that it was imported from. */
+  /** The session's id in the source store. */
   foreignId?:
     | string
     | undefined;
-  /** Idempotency key. A repeat is handed the same tokens. */
+  /** Idempotency key. A retry returns the same tokens. */
   requestId?: string | undefined;
 }
 
 /** The first token of an imported session. */
 export interface ExchangeSessionResponse {
   /**
-   * The answer of the rotation. All who ask within the policy's rotation grace
-   * are handed the same token. For 30 s after that the outcome is ROTATED; later
-   * the old id has been in other hands, and the session ends, TOKEN_REUSE.
+   * The rotation result, which contains the token. All exchanges within the policy's rotation grace
+   * period return the same token. For 30 s after that the outcome is ROTATED. A later exchange
+   * suggests theft and revokes the session with TOKEN_REUSE.
    */
   rotation?:
     | RotateSessionResponse
     | undefined;
-  /** The session that the old id stands for. Empty where there is none. */
+  /** The Coatcheck id of the imported session. Empty if none was imported. */
   sessionId?: string | undefined;
 }
 
-/** The old id whose user has logged out. A repeat changes nothing. */
+/** Identifies a session whose user logged out in the source store. The call is idempotent. */
 export interface RevokeImportedSessionRequest {
-  /** Required, at most 128 bytes. */
+  /** Required. The tenant that the session is imported into. */
   tenantId?:
     | string
     | undefined;
-  /** The session's id in the store that it is imported from. */
+  /** The session's id in the source store. */
   foreignId?: string | undefined;
 }
 
-/** The end of an imported session. */
+/** The result of revoking an imported session. */
 export interface RevokeImportedSessionResponse {
-  /** The answer of the revocation. Absent where nothing was imported. */
+  /** The result of the revocation. Unset if no session was imported under that id. */
   revocation?:
     | RevokeSessionResponse
     | undefined;
-  /** The session that the old id stands for. Empty where there is none. */
+  /** The Coatcheck id of the imported session. Empty if none was imported. */
   sessionId?: string | undefined;
 }
 
@@ -6319,26 +6269,27 @@ export const RevokeImportedSessionResponse: MessageFns<RevokeImportedSessionResp
 };
 
 /**
- * The life of a session.
+ * Creates, validates, updates and revokes sessions.
  *
- * Expected answers come in-band with status OK: an expired session is an answer,
- * not a failed call. UNAUTHENTICATED and PERMISSION_DENIED speak of the calling
- * service only. Every failed call carries `google.rpc.ErrorInfo` with a reason
- * of `ErrorReason`.
+ * An invalid token is not an error: the call returns OK with an outcome such as REVOKED.
+ * UNAUTHENTICATED and PERMISSION_DENIED always refer to the calling service. A failed call carries
+ * a `google.rpc.ErrorInfo` with an `ErrorReason`.
  *
- * Mutations take a `request_id`, at most 64 printable ASCII characters. A repeat
- * with the same id and arguments within ten minutes changes nothing and is
- * handed the first result, the same token included. Empty means no idempotency.
+ * A `request_id` of up to 64 printable ASCII characters makes a mutation idempotent. For ten
+ * minutes, a retry with the same id and arguments changes nothing and returns the first result,
+ * including its token. An empty id disables this.
  *
- * A call that names a session by its id or token may name the session's tenant
- * too, and some its subject. They are preconditions: a session that belongs to
- * another tenant or subject is answered in every way as one that does not
- * exist, also to a repeat. Without them a caller reaches every session of its
- * own tenants, whose id is no secret: always send what you know.
+ * When a request identifies a session by id or token, `tenant_id` and `subject` are ownership
+ * checks. If either does not match, the session is treated as nonexistent, even on a retry. Session
+ * ids are not secret, and without these checks a call can reach any session in the caller's
+ * tenants, so send both whenever you can. `subject` requires `tenant_id`, and an explicitly empty
+ * `subject` matches only anonymous sessions.
+ *
+ * In every request, a tenant id is at most 128 bytes and a subject at most 256 bytes.
  */
 export type SessionServiceService = typeof SessionServiceService;
 export const SessionServiceService = {
-  /** Creates a session and hands out its token, the only time it is shown. */
+  /** Creates a session and returns its token, which cannot be read back later. */
   createSession: {
     path: "/coatcheck.v1.SessionService/CreateSession" as const,
     requestStream: false as const,
@@ -6349,10 +6300,7 @@ export const SessionServiceService = {
       Buffer.from(CreateSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): CreateSessionResponse => CreateSessionResponse.decode(value),
   },
-  /**
-   * Says whether a token may be used and, unless told otherwise, records the
-   * use. One atomic step.
-   */
+  /** Checks a token and, by default, records activity on its session in the same atomic step. */
   validateSession: {
     path: "/coatcheck.v1.SessionService/ValidateSession" as const,
     requestStream: false as const,
@@ -6364,7 +6312,7 @@ export const SessionServiceService = {
       Buffer.from(ValidateSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ValidateSessionResponse => ValidateSessionResponse.decode(value),
   },
-  /** Validates up to 256 tokens. Each item is answered as if it were alone. */
+  /** Validates up to 256 tokens, each independently of the others. */
   batchValidateSessions: {
     path: "/coatcheck.v1.SessionService/BatchValidateSessions" as const,
     requestStream: false as const,
@@ -6376,7 +6324,7 @@ export const SessionServiceService = {
       Buffer.from(BatchValidateSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): BatchValidateSessionsResponse => BatchValidateSessionsResponse.decode(value),
   },
-  /** Records uses that were answered from caches, up to 1,000. */
+  /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions: {
     path: "/coatcheck.v1.SessionService/TouchSessions" as const,
     requestStream: false as const,
@@ -6388,8 +6336,8 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): TouchSessionsResponse => TouchSessionsResponse.decode(value),
   },
   /**
-   * Reports refusals that caches found, so that they leave a trace here too.
-   * Never a use.
+   * Reports tokens that a client rejected from its cache, for the audit trail and metrics. It does
+   * not count as session activity.
    */
   reportRefusals: {
     path: "/coatcheck.v1.SessionService/ReportRefusals" as const,
@@ -6402,7 +6350,7 @@ export const SessionServiceService = {
       Buffer.from(ReportRefusalsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ReportRefusalsResponse => ReportRefusalsResponse.decode(value),
   },
-  /** Reads one session, live or ended. NOT_FOUND once its record is gone. */
+  /** Returns an active or ended session. Fails with NOT_FOUND once its record is deleted. */
   getSession: {
     path: "/coatcheck.v1.SessionService/GetSession" as const,
     requestStream: false as const,
@@ -6412,7 +6360,7 @@ export const SessionServiceService = {
     responseSerialize: (value: GetSessionResponse): Buffer => Buffer.from(GetSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GetSessionResponse => GetSessionResponse.decode(value),
   },
-  /** Lists the live sessions of a subject, oldest first. */
+  /** Lists a subject's active sessions, oldest first. */
   listSessions: {
     path: "/coatcheck.v1.SessionService/ListSessions" as const,
     requestStream: false as const,
@@ -6423,7 +6371,7 @@ export const SessionServiceService = {
       Buffer.from(ListSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListSessionsResponse => ListSessionsResponse.decode(value),
   },
-  /** Changes the attributes of a live session. */
+  /** Changes the attributes of an active session. */
   updateSession: {
     path: "/coatcheck.v1.SessionService/UpdateSession" as const,
     requestStream: false as const,
@@ -6435,8 +6383,8 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): UpdateSessionResponse => UpdateSessionResponse.decode(value),
   },
   /**
-   * Replaces the token. The session keeps its id and absolute deadline, except
-   * where an anonymous session is bound to a subject.
+   * Replaces a session's token. The session keeps its id and absolute deadline, unless
+   * `bind_subject` replaces an anonymous session with a new one.
    */
   rotateSession: {
     path: "/coatcheck.v1.SessionService/RotateSession" as const,
@@ -6448,7 +6396,7 @@ export const SessionServiceService = {
       Buffer.from(RotateSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RotateSessionResponse => RotateSessionResponse.decode(value),
   },
-  /** Ends one session for good. */
+  /** Revokes one session permanently. */
   revokeSession: {
     path: "/coatcheck.v1.SessionService/RevokeSession" as const,
     requestStream: false as const,
@@ -6459,7 +6407,7 @@ export const SessionServiceService = {
       Buffer.from(RevokeSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RevokeSessionResponse => RevokeSessionResponse.decode(value),
   },
-  /** Ends the sessions of a subject, all or those of one device. */
+  /** Revokes a user's sessions: all, all but one, or those on one device. */
   revokeSubjectSessions: {
     path: "/coatcheck.v1.SessionService/RevokeSubjectSessions" as const,
     requestStream: false as const,
@@ -6471,7 +6419,7 @@ export const SessionServiceService = {
       Buffer.from(RevokeSubjectSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RevokeSubjectSessionsResponse => RevokeSubjectSessionsResponse.decode(value),
   },
-  /** Ends the sessions of a tenant. */
+  /** Revokes all or some of a tenant's sessions. */
   revokeTenantSessions: {
     path: "/coatcheck.v1.SessionService/RevokeTenantSessions" as const,
     requestStream: false as const,
@@ -6484,8 +6432,8 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): RevokeTenantSessionsResponse => RevokeTenantSessionsResponse.decode(value),
   },
   /**
-   * Continues a session that ended by idleness alone as a new one, once, within
-   * the recovery window of its policy.
+   * Continues an idle-expired session as a new session. It works once, within the policy's recovery
+   * window.
    */
   recoverSession: {
     path: "/coatcheck.v1.SessionService/RecoverSession" as const,
@@ -6499,8 +6447,8 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): RecoverSessionResponse => RecoverSessionResponse.decode(value),
   },
   /**
-   * Takes over up to 64 sessions of another store, each once however often it is
-   * asked. They have no token until ExchangeSession hands it out.
+   * Imports up to 64 sessions from another session store. The call is idempotent. An imported
+   * session has no token until ExchangeSession issues one.
    */
   importSessions: {
     path: "/coatcheck.v1.SessionService/ImportSessions" as const,
@@ -6514,8 +6462,8 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): ImportSessionsResponse => ImportSessionsResponse.decode(value),
   },
   /**
-   * Hands out the first token of an imported session, for its old id. It is a
-   * PERIODIC rotation in which that id takes the place of the presented token.
+   * Exchanges a session's id from the source store for its first Coatcheck token. This is a
+   * PERIODIC rotation in which that id acts as the presented token.
    */
   exchangeSession: {
     path: "/coatcheck.v1.SessionService/ExchangeSession" as const,
@@ -6529,8 +6477,8 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): ExchangeSessionResponse => ExchangeSessionResponse.decode(value),
   },
   /**
-   * Passes on a logout in the other store: ends the session of an old id,
-   * exchanged or not, and one that an import brings within the next hour.
+   * Forwards a logout from the source store. It revokes the session imported under that id, whether
+   * or not it was exchanged. If none was imported yet, it blocks the import for one hour.
    */
   revokeImportedSession: {
     path: "/coatcheck.v1.SessionService/RevokeImportedSession" as const,
@@ -6546,63 +6494,60 @@ export const SessionServiceService = {
 } as const;
 
 export interface SessionServiceServer extends UntypedServiceImplementation {
-  /** Creates a session and hands out its token, the only time it is shown. */
+  /** Creates a session and returns its token, which cannot be read back later. */
   createSession: handleUnaryCall<CreateSessionRequest, CreateSessionResponse>;
-  /**
-   * Says whether a token may be used and, unless told otherwise, records the
-   * use. One atomic step.
-   */
+  /** Checks a token and, by default, records activity on its session in the same atomic step. */
   validateSession: handleUnaryCall<ValidateSessionRequest, ValidateSessionResponse>;
-  /** Validates up to 256 tokens. Each item is answered as if it were alone. */
+  /** Validates up to 256 tokens, each independently of the others. */
   batchValidateSessions: handleUnaryCall<BatchValidateSessionsRequest, BatchValidateSessionsResponse>;
-  /** Records uses that were answered from caches, up to 1,000. */
+  /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions: handleUnaryCall<TouchSessionsRequest, TouchSessionsResponse>;
   /**
-   * Reports refusals that caches found, so that they leave a trace here too.
-   * Never a use.
+   * Reports tokens that a client rejected from its cache, for the audit trail and metrics. It does
+   * not count as session activity.
    */
   reportRefusals: handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
-  /** Reads one session, live or ended. NOT_FOUND once its record is gone. */
+  /** Returns an active or ended session. Fails with NOT_FOUND once its record is deleted. */
   getSession: handleUnaryCall<GetSessionRequest, GetSessionResponse>;
-  /** Lists the live sessions of a subject, oldest first. */
+  /** Lists a subject's active sessions, oldest first. */
   listSessions: handleUnaryCall<ListSessionsRequest, ListSessionsResponse>;
-  /** Changes the attributes of a live session. */
+  /** Changes the attributes of an active session. */
   updateSession: handleUnaryCall<UpdateSessionRequest, UpdateSessionResponse>;
   /**
-   * Replaces the token. The session keeps its id and absolute deadline, except
-   * where an anonymous session is bound to a subject.
+   * Replaces a session's token. The session keeps its id and absolute deadline, unless
+   * `bind_subject` replaces an anonymous session with a new one.
    */
   rotateSession: handleUnaryCall<RotateSessionRequest, RotateSessionResponse>;
-  /** Ends one session for good. */
+  /** Revokes one session permanently. */
   revokeSession: handleUnaryCall<RevokeSessionRequest, RevokeSessionResponse>;
-  /** Ends the sessions of a subject, all or those of one device. */
+  /** Revokes a user's sessions: all, all but one, or those on one device. */
   revokeSubjectSessions: handleUnaryCall<RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse>;
-  /** Ends the sessions of a tenant. */
+  /** Revokes all or some of a tenant's sessions. */
   revokeTenantSessions: handleUnaryCall<RevokeTenantSessionsRequest, RevokeTenantSessionsResponse>;
   /**
-   * Continues a session that ended by idleness alone as a new one, once, within
-   * the recovery window of its policy.
+   * Continues an idle-expired session as a new session. It works once, within the policy's recovery
+   * window.
    */
   recoverSession: handleUnaryCall<RecoverSessionRequest, RecoverSessionResponse>;
   /**
-   * Takes over up to 64 sessions of another store, each once however often it is
-   * asked. They have no token until ExchangeSession hands it out.
+   * Imports up to 64 sessions from another session store. The call is idempotent. An imported
+   * session has no token until ExchangeSession issues one.
    */
   importSessions: handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
   /**
-   * Hands out the first token of an imported session, for its old id. It is a
-   * PERIODIC rotation in which that id takes the place of the presented token.
+   * Exchanges a session's id from the source store for its first Coatcheck token. This is a
+   * PERIODIC rotation in which that id acts as the presented token.
    */
   exchangeSession: handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
   /**
-   * Passes on a logout in the other store: ends the session of an old id,
-   * exchanged or not, and one that an import brings within the next hour.
+   * Forwards a logout from the source store. It revokes the session imported under that id, whether
+   * or not it was exchanged. If none was imported yet, it blocks the import for one hour.
    */
   revokeImportedSession: handleUnaryCall<RevokeImportedSessionRequest, RevokeImportedSessionResponse>;
 }
 
 export interface SessionServiceClient extends Client {
-  /** Creates a session and hands out its token, the only time it is shown. */
+  /** Creates a session and returns its token, which cannot be read back later. */
   createSession(
     request: CreateSessionRequest,
     callback: (error: ServiceError | null, response: CreateSessionResponse) => void,
@@ -6618,10 +6563,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: CreateSessionResponse) => void,
   ): ClientUnaryCall;
-  /**
-   * Says whether a token may be used and, unless told otherwise, records the
-   * use. One atomic step.
-   */
+  /** Checks a token and, by default, records activity on its session in the same atomic step. */
   validateSession(
     request: ValidateSessionRequest,
     callback: (error: ServiceError | null, response: ValidateSessionResponse) => void,
@@ -6637,7 +6579,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ValidateSessionResponse) => void,
   ): ClientUnaryCall;
-  /** Validates up to 256 tokens. Each item is answered as if it were alone. */
+  /** Validates up to 256 tokens, each independently of the others. */
   batchValidateSessions(
     request: BatchValidateSessionsRequest,
     callback: (error: ServiceError | null, response: BatchValidateSessionsResponse) => void,
@@ -6653,7 +6595,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: BatchValidateSessionsResponse) => void,
   ): ClientUnaryCall;
-  /** Records uses that were answered from caches, up to 1,000. */
+  /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions(
     request: TouchSessionsRequest,
     callback: (error: ServiceError | null, response: TouchSessionsResponse) => void,
@@ -6670,8 +6612,8 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: TouchSessionsResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Reports refusals that caches found, so that they leave a trace here too.
-   * Never a use.
+   * Reports tokens that a client rejected from its cache, for the audit trail and metrics. It does
+   * not count as session activity.
    */
   reportRefusals(
     request: ReportRefusalsRequest,
@@ -6688,7 +6630,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ReportRefusalsResponse) => void,
   ): ClientUnaryCall;
-  /** Reads one session, live or ended. NOT_FOUND once its record is gone. */
+  /** Returns an active or ended session. Fails with NOT_FOUND once its record is deleted. */
   getSession(
     request: GetSessionRequest,
     callback: (error: ServiceError | null, response: GetSessionResponse) => void,
@@ -6704,7 +6646,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GetSessionResponse) => void,
   ): ClientUnaryCall;
-  /** Lists the live sessions of a subject, oldest first. */
+  /** Lists a subject's active sessions, oldest first. */
   listSessions(
     request: ListSessionsRequest,
     callback: (error: ServiceError | null, response: ListSessionsResponse) => void,
@@ -6720,7 +6662,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListSessionsResponse) => void,
   ): ClientUnaryCall;
-  /** Changes the attributes of a live session. */
+  /** Changes the attributes of an active session. */
   updateSession(
     request: UpdateSessionRequest,
     callback: (error: ServiceError | null, response: UpdateSessionResponse) => void,
@@ -6737,8 +6679,8 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: UpdateSessionResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Replaces the token. The session keeps its id and absolute deadline, except
-   * where an anonymous session is bound to a subject.
+   * Replaces a session's token. The session keeps its id and absolute deadline, unless
+   * `bind_subject` replaces an anonymous session with a new one.
    */
   rotateSession(
     request: RotateSessionRequest,
@@ -6755,7 +6697,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RotateSessionResponse) => void,
   ): ClientUnaryCall;
-  /** Ends one session for good. */
+  /** Revokes one session permanently. */
   revokeSession(
     request: RevokeSessionRequest,
     callback: (error: ServiceError | null, response: RevokeSessionResponse) => void,
@@ -6771,7 +6713,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RevokeSessionResponse) => void,
   ): ClientUnaryCall;
-  /** Ends the sessions of a subject, all or those of one device. */
+  /** Revokes a user's sessions: all, all but one, or those on one device. */
   revokeSubjectSessions(
     request: RevokeSubjectSessionsRequest,
     callback: (error: ServiceError | null, response: RevokeSubjectSessionsResponse) => void,
@@ -6787,7 +6729,7 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RevokeSubjectSessionsResponse) => void,
   ): ClientUnaryCall;
-  /** Ends the sessions of a tenant. */
+  /** Revokes all or some of a tenant's sessions. */
   revokeTenantSessions(
     request: RevokeTenantSessionsRequest,
     callback: (error: ServiceError | null, response: RevokeTenantSessionsResponse) => void,
@@ -6804,8 +6746,8 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: RevokeTenantSessionsResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Continues a session that ended by idleness alone as a new one, once, within
-   * the recovery window of its policy.
+   * Continues an idle-expired session as a new session. It works once, within the policy's recovery
+   * window.
    */
   recoverSession(
     request: RecoverSessionRequest,
@@ -6823,8 +6765,8 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: RecoverSessionResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Takes over up to 64 sessions of another store, each once however often it is
-   * asked. They have no token until ExchangeSession hands it out.
+   * Imports up to 64 sessions from another session store. The call is idempotent. An imported
+   * session has no token until ExchangeSession issues one.
    */
   importSessions(
     request: ImportSessionsRequest,
@@ -6842,8 +6784,8 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: ImportSessionsResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Hands out the first token of an imported session, for its old id. It is a
-   * PERIODIC rotation in which that id takes the place of the presented token.
+   * Exchanges a session's id from the source store for its first Coatcheck token. This is a
+   * PERIODIC rotation in which that id acts as the presented token.
    */
   exchangeSession(
     request: ExchangeSessionRequest,
@@ -6861,8 +6803,8 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: ExchangeSessionResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Passes on a logout in the other store: ends the session of an old id,
-   * exchanged or not, and one that an import brings within the next hour.
+   * Forwards a logout from the source store. It revokes the session imported under that id, whether
+   * or not it was exchanged. If none was imported yet, it blocks the import for one hour.
    */
   revokeImportedSession(
     request: RevokeImportedSessionRequest,
