@@ -417,13 +417,13 @@ describe("certificates that are replaced", () => {
       expect(errors()).toHaveLength(made + 1);
     }
     expect(errors().map((line) => /Cannot use .*?: ([^"]*)/.exec(line)?.[1])).toEqual([
-      "they must be a certificate and its own key",
-      "of its 1 certificates not every one can be read",
+      "the private key is unusable or does not match the certificate",
+      "it contains a truncated or invalid certificate (0 of 1 can be parsed)",
       "it cannot be read (ENOENT)",
-      expect.stringMatching(/^its certificate expired at /),
+      expect.stringMatching(/^its certificate expired at .*; renew it$/),
       "it has no CERTIFICATE in PEM",
-      "of its 2 certificates not every one can be read",
-      "of its 2 certificates not every one can be read",
+      "it contains a truncated or invalid certificate (1 of 2 can be parsed)",
+      "it contains a truncated or invalid certificate (1 of 2 can be parsed)",
       "it must be a regular file",
     ]);
     expect(errors().join("")).toContain("Cannot use");

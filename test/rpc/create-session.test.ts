@@ -76,12 +76,13 @@ describe("CreateSession", () => {
     });
   });
 
-  it("refuses a session beyond the limit where the policy says deny (S-10)", async () => {
+  it("rejects a session beyond the limit if the limit action is deny (S-10)", async () => {
     await api.create({ subject, policy: "strict" });
 
     expect(await failure(api.create({ subject, policy: "strict" }))).toMatchObject({
       code: "FAILED_PRECONDITION",
       reason: "SESSION_LIMIT_REACHED",
+      message: expect.stringContaining("max_sessions_per_subject (active sessions: 1)") as string,
     });
   });
 

@@ -549,7 +549,7 @@ describe("metrics for strangers", () => {
     await start();
 
     await expect(createAuthority({ metricsListen: { host: "0.0.0.0", port: 0 } })).rejects.toThrow(
-      "without certificates for clients only loopback is served",
+      "without client certificates, only loopback addresses are allowed",
     );
     const asked = await createAuthority({
       metricsListen: { host: "0.0.0.0", port: 0 },

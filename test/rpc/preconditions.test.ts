@@ -166,7 +166,7 @@ describe("a precondition that is met, or absent", () => {
     for (const call of calls) {
       expect(await failure(call)).toMatchObject({
         reason: "INVALID_FIELD",
-        metadata: { field: "subject", bound: "absent without tenant_id" },
+        metadata: { field: "subject", bound: "unset unless tenant_id is set" },
       });
     }
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);

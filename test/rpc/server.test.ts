@@ -77,7 +77,7 @@ describe("start", () => {
   it("refuses any address but loopback for the memory store", async () => {
     await expect(
       createAuthority({ listen: { host: "0.0.0.0", port: 0 }, dangerousPlaintext: true }),
-    ).rejects.toThrow("the memory store serves loopback only");
+    ).rejects.toThrow("with the memory store, only loopback addresses are allowed");
   });
 
   it("refuses an address that is taken, with a sentence", async () => {

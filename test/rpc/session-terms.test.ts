@@ -207,18 +207,20 @@ describe("a policy that asks for a strong and fresh login", () => {
   const strong = { policy: "banking", aal: 2 };
 
   it.each([
-    ["of a lower level", "aal", { aal: 1, authenticatedAt: instant(Date.now()) }],
-    ["that does not say when it was", "authenticated_at", {}],
+    ["with too low an AAL", "aal", { aal: 1, authenticatedAt: instant(Date.now()) }, "it is 1"],
+    ["without an authentication time", "authenticated_at", {}, "it is unset"],
     [
       "that is too old",
       "authenticated_at",
       { authenticatedAt: instant(Date.now() - 5 * MINUTE_MS - 1) },
+      "it is older",
     ],
-  ])("refuses one %s", async (_name, field, login) => {
+  ])("rejects an authentication %s", async (...[, field, login, found]) => {
     for (const make of [created, loggedIn]) {
       expect(await failure(make({ ...strong, ...login }))).toMatchObject({
         code: "INVALID_ARGUMENT",
         reason: "INVALID_FIELD",
+        message: expect.stringContaining(`under this policy, but ${found}; `) as string,
         metadata: { field },
       });
     }

@@ -66,7 +66,7 @@ describe("UpdateSession", () => {
     expect(updated.revision).toEqual(revision);
   });
 
-  it("is refused at another version than expected", async () => {
+  it("is rejected if the session is not at the expected version", async () => {
     const { session } = await api.create({ subject });
     const sessionId = session?.sessionId ?? "";
 
@@ -79,6 +79,7 @@ describe("UpdateSession", () => {
       reason: "VERSION_CONFLICT",
       metadata: { version: "1" },
     });
+    expect(refused.message).toContain("is now at version 1");
   });
 
   it("makes every one of 64 concurrent changes", async () => {
@@ -93,7 +94,7 @@ describe("UpdateSession", () => {
     expect(after.session?.version).toBe(65n);
   });
 
-  it("is refused where the attributes would exceed 8 KiB together (S-13)", async () => {
+  it("is rejected if the attributes would exceed 8 KiB in total (S-13)", async () => {
     const { session } = await api.create({
       subject,
       attributes: new Map([["a", "x".repeat(8000)]]),
@@ -105,6 +106,7 @@ describe("UpdateSession", () => {
 
     expect(fits.session?.version).toBe(2n);
     expect(refused).toMatchObject({ code: "INVALID_ARGUMENT", metadata: { field: "set" } });
+    expect(refused.message).toContain("the session would have 3 attributes and 8193 bytes");
   });
 
   it("is refused for a session that has ended", async () => {

@@ -83,11 +83,12 @@ export class FileSink {
     this.#file = new LineFile(options.path);
     this.#state = new StateReport(options.clock, ({ trouble }) => {
       if (trouble === undefined) {
-        options.log.info({}, `${options.words.whole} is written to its file`);
+        options.log.info({}, `${options.words.whole} is now being written to its file`);
       } else {
         options.log.error(
           { reason: trouble },
-          `${options.words.whole} cannot be written to its file`,
+          `cannot write ${options.words.whole} to its file; retrying every ${RETRY_MS / 1000} ` +
+            "s. Check the path, its permissions and free disk space",
         );
       }
     });
@@ -205,7 +206,7 @@ export class FileSink {
     if (this.#missed > this.#missedLogged && nowMs - this.#missedLoggedAtMs >= MISSED_LINE_MS) {
       log.warn(
         { missed: this.#missed - this.#missedLogged },
-        `${words.entries} went before they could be written to the file`,
+        `some ${words.entries} were discarded before they could be exported, so the file has a gap`,
       );
       this.#missedLogged = this.#missed;
       this.#missedLoggedAtMs = nowMs;

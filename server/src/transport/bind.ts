@@ -12,8 +12,9 @@ interface BoundAddress {
 /** Tells why an address cannot be had, where it is the one reason that has a cure. */
 function reasonOf({ message }: Error): string {
   return message.includes("EADDRINUSE")
-    ? "another process listens there; COATCHECK_LISTEN names another address"
-    : "the address cannot be had";
+    ? "the address is already in use; stop the other process or change COATCHECK_LISTEN"
+    : "binding failed; check that the address belongs to this machine and that this user may " +
+        "open the port";
 }
 
 /** Has a server listen on an address. Rejects where the address cannot be had. */

@@ -112,13 +112,19 @@ export class CertificateFiles implements experimental.CertificateProvider {
       this.#current = next;
       for (const listener of this.#identityListeners) listener(identityOf(next));
       for (const listener of this.#caListeners) listener(caOf(next));
-      this.#log.info({ path: this.#files.certPath }, "the certificates were reloaded");
+      this.#log.info({ path: this.#files.certPath }, "the TLS certificates were reloaded");
     } catch (error) {
-      const why = error instanceof CertificateError ? error.message : "they cannot be used";
+      const why =
+        error instanceof CertificateError
+          ? error.message
+          : "an unexpected error occurred while loading the files";
       const refused = `${why}\n${stateOf(pathsOf(this.#files))}`;
       if (refused === this.#refused) return;
       this.#refused = refused;
-      this.#log.error({ why }, "the certificates stay as they were: the files were refused");
+      this.#log.error(
+        { why },
+        "could not reload the TLS certificates; the previous ones stay in use until the files are fixed",
+      );
     }
   }
 
@@ -185,7 +191,8 @@ export function readIdentity(certPath: string, keyPath: string): { cert: Buffer;
     tls.createSecureContext({ cert, key });
   } catch {
     throw new CertificateError(
-      `Cannot use ${certPath} with ${keyPath}: they must be a certificate and its own key`,
+      `Cannot use ${certPath} with ${keyPath}: the private key is unusable or does not match ` +
+        "the certificate",
     );
   }
   return { cert, key };
@@ -199,7 +206,9 @@ export function readIdentity(certPath: string, keyPath: string): { cert: Buffer;
 function refuseExpired(cert: Buffer, path: string): void {
   const { validTo } = new X509Certificate(cert);
   if (Date.parse(validTo) <= systemClock.wallMs()) {
-    throw new CertificateError(`Cannot use ${path}: its certificate expired at ${validTo}`);
+    throw new CertificateError(
+      `Cannot use ${path}: its certificate expired at ${validTo}; renew it`,
+    );
   }
 }
 
@@ -215,7 +224,8 @@ export function readCertificates(path: string): Buffer {
   const begun = text.split("BEGIN CERTIFICATE").length - 1;
   if (found.length < begun || !found.every(isCertificate)) {
     throw new CertificateError(
-      `Cannot use ${path}: of its ${begun} certificates not every one can be read`,
+      `Cannot use ${path}: it contains a truncated or invalid certificate ` +
+        `(${found.filter(isCertificate).length} of ${begun} can be parsed)`,
     );
   }
   return pem;

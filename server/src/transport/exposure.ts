@@ -36,14 +36,21 @@ export function refuseExposure(exposure: Exposure): void {
   const { host } = exposure.listen;
   const lacks = lackingProtection(exposure);
   if (lacks.store) {
-    throw new RangeError(`Cannot listen on ${host}: the memory store serves loopback only`);
+    throw new RangeError(
+      `Cannot listen on ${host}: with the memory store, only loopback addresses are allowed. ` +
+        "Use Redis or listen on 127.0.0.1",
+    );
   }
   if (lacks.tls) {
-    throw new RangeError(`Cannot listen on ${host}: without TLS only loopback is served`);
+    throw new RangeError(
+      `Cannot listen on ${host}: without TLS, only loopback addresses are allowed. Configure ` +
+        "a certificate and key, or listen on 127.0.0.1",
+    );
   }
   if (lacks.callers) {
     throw new RangeError(
-      `Cannot listen on ${host}: without a callers configuration only loopback is served`,
+      `Cannot listen on ${host}: without configured callers, only loopback addresses are ` +
+        "allowed. Add a callers section to the configuration file (COATCHECK_CONFIG)",
     );
   }
 }
@@ -68,7 +75,9 @@ export function isMetricsTls(exposure: MetricsExposure): boolean {
   }
   if (!hasClientCertificates && !dangerousPlaintext) {
     throw new RangeError(
-      `Cannot serve metrics on ${listen.host}: without certificates for clients only loopback is served`,
+      `Cannot serve metrics on ${listen.host}: without client certificates, only loopback ` +
+        "addresses are allowed. Set COATCHECK_TLS_CLIENT_CA, or COATCHECK_DANGEROUS_PLAINTEXT=1 " +
+        "if something else protects the port",
     );
   }
   return hasClientCertificates;

@@ -64,7 +64,10 @@ function listenersOf(server: GrpcServer): readonly Http2Server[] {
   const found = listeners instanceof Map ? [...listeners.keys()] : [];
   const servers = found.filter((listener) => listener instanceof NetServer);
   if (servers.length === 0) {
-    throw new Error("Cannot bound connections: no listener was found");
+    throw new Error(
+      "Cannot enforce connection limits: the HTTP/2 listeners of @grpc/grpc-js were not " +
+        "found. Install a version of that package that Coatcheck supports",
+    );
   }
   return servers as unknown as Http2Server[];
 }

@@ -113,7 +113,7 @@ export function parsePageToken(text: string): SearchCursor {
     Number(partition) >= PARTITION_COUNT ||
     BigInt(cursor) >= CURSORS
   ) {
-    throw invalidField("page_token", "a next_page_token of this method, or empty");
+    throw invalidField("page_token", "empty or the next_page_token of the previous response");
   }
   return { partition: Number(partition), after: after === "" ? undefined : after };
 }

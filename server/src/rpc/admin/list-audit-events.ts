@@ -202,7 +202,7 @@ function parsePageToken(text: string): Cursor | undefined {
     text.length > PAGE_TOKEN_CHARS_MAX ? "" : Buffer.from(text, "base64url").toString("latin1");
   const [, atMs, order, source] = PAGE_TOKEN.exec(plain) ?? [];
   if (atMs === undefined || Number(source) >= SOURCES.length) {
-    throw invalidField("page_token", "a next_page_token of this method, or empty");
+    throw invalidField("page_token", "empty or the next_page_token of the previous response");
   }
   return { atMs: Number(atMs), order: Number(order), source: Number(source) };
 }

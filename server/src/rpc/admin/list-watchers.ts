@@ -100,7 +100,7 @@ function formatPageToken(place: string): string {
 function parsePageToken(text: string): string {
   const place = Buffer.from(text.slice(0, PAGE_TOKEN_CHARS_MAX), "base64url").toString();
   if (text !== "" && (text.length > PAGE_TOKEN_CHARS_MAX || !/^[12] ./.test(place))) {
-    throw invalidField("page_token", "a next_page_token of this method, or empty");
+    throw invalidField("page_token", "empty or the next_page_token of the previous response");
   }
   return place;
 }

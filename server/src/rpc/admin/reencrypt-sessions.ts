@@ -40,7 +40,11 @@ export async function reencryptSessions(
   // A replica that has not read the new configuration yet would undo the work of the others.
   const keyId = environment.keyring.writeKey?.id ?? "";
   if (request.keyId !== keyId) {
-    throw invalidField("key_id", `the write_key of this replica, ${JSON.stringify(keyId)}`);
+    throw invalidField(
+      "key_id",
+      `the write_key of this authority instance (${JSON.stringify(keyId)})`,
+      "it differs; give every instance the same encryption.write_key, then retry with that id",
+    );
   }
   const cursor = parsePageToken(request.pageToken);
   const found = await environment.store.find({ ...cursor, filter: ALL, most: PAGE_SESSIONS });

@@ -58,8 +58,8 @@ export class Authentication {
       // One sentence for every reason: which it was would help whoever is guessing.
       throw new RpcError(
         "CALLER_UNKNOWN",
-        "The call comes from no configured caller: neither its certificate nor its service key " +
-          "names one",
+        "The request has no client certificate or service key that matches a configured " +
+          "caller; correct the credentials before retrying",
       );
     }
     metadata[IDENTITY] = { directory, caller };

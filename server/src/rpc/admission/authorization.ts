@@ -6,7 +6,12 @@ import { methodAt, type TenantScope } from "./methods.js";
 export function authorize(caller: Caller, path: string, request: unknown): void {
   const row = methodAt(path);
   if (row?.roles.some((role) => caller.roles.has(role)) !== true) {
-    throw notAllowed("The caller has no role that allows this method");
+    throw notAllowed(
+      row === undefined
+        ? "No role may call this method; do not retry"
+        : `This method needs the role ${row.roles.join(" or ")}, which the caller lacks; ` +
+            "grant it in the authority's configuration before retrying",
+    );
   }
   if (caller.tenants !== undefined) {
     const anyTenant = tenantIdIn(request) === "" ? fieldOf(request, "anyTenant") : undefined;
@@ -18,7 +23,10 @@ export function authorize(caller: Caller, path: string, request: unknown): void 
 /** Throws `CALLER_NOT_ALLOWED` where the caller may not touch the tenant. */
 export function requireTenant(caller: Caller, tenantId: string): void {
   if (!mayTouch(caller, tenantId)) {
-    throw notAllowed("The caller may not act for this tenant");
+    throw notAllowed(
+      "The request must name a tenant that the caller may access; correct the tenant or the " +
+        "caller's configuration before retrying",
+    );
   }
 }
 
@@ -51,7 +59,7 @@ function requireTenants(caller: Caller, scope: TenantScope, request: unknown): v
       for (const tenantId of tenantIdsIn(request)) requireTenant(caller, tenantId);
       return;
     case "deployment":
-      throw notAllowed("Only a caller of every tenant may call this method");
+      throw notAllowed("This method needs a caller with access to all tenants; do not retry");
     case "items":
     case "record":
   }

@@ -24,10 +24,15 @@ export class ConnectionClaims {
     // A local caller is the address that the connection is counted under already.
     const owner = caller === LOCAL_CALLER ? undefined : `caller ${caller.name}`;
     if (!this.#connections.claim(session, owner)) {
-      throw new RpcError("RATE_LIMITED", "The caller has as many connections as it may", {
-        metadata: { limit: "connections_per_caller_max", bound: String(this.#max) },
-        retryAfterMs: RETRY_MS,
-      });
+      throw new RpcError(
+        "RATE_LIMITED",
+        "Too many connections from this caller: connections_per_caller_max allows " +
+          `${this.#max}; retry on an existing connection or close one`,
+        {
+          metadata: { limit: "connections_per_caller_max", bound: String(this.#max) },
+          retryAfterMs: RETRY_MS,
+        },
+      );
     }
   }
 }

@@ -167,7 +167,7 @@ export class DeniedCalls {
           this.#dropped += calls.length;
           this.#environment.log.warn(
             { calls: calls.length, dropped: this.#dropped },
-            "refused calls could not be recorded",
+            "could not write denied calls to the audit trail; these entries may be lost",
           );
         }
       }),

@@ -24,10 +24,15 @@ export class HeldStreams {
     const held = this.#held.get(key) ?? 0;
     if (this.#max > 0 && held >= this.#max) {
       this.#refused += 1;
-      throw new RpcError("TOO_MANY_WATCHERS", "The caller holds as many streams as it may", {
-        metadata: { limit: "streams_per_peer_max", bound: String(this.#max) },
-        retryAfterMs: STREAM_RETRY_MS,
-      });
+      throw new RpcError(
+        "TOO_MANY_WATCHERS",
+        "Too many watch streams from this caller and address: streams_per_peer_max allows " +
+          `${this.#max}; close one and retry, or raise the limit`,
+        {
+          metadata: { limit: "streams_per_peer_max", bound: String(this.#max) },
+          retryAfterMs: STREAM_RETRY_MS,
+        },
+      );
     }
     this.#held.set(key, held + 1);
     try {

@@ -30,7 +30,8 @@ export class MetadataLimit {
       this.#refused += 1;
       throw new RpcError(
         "OVERLOADED",
-        `Cannot take ${bytes} bytes of metadata: at most ${this.#bytesMax}`,
+        `The request metadata has ${bytes} bytes, but metadata_bytes_max allows ` +
+          `${this.#bytesMax}; send less metadata`,
       );
     }
   }

@@ -133,10 +133,14 @@ export class Overload {
     const sheddingClass = SHEDDING_CLASS_OF[path] ?? "list";
     if (this.#level > 0 && SHEDDING_CLASSES.indexOf(sheddingClass) < this.#level) {
       countOne(this.counters.shed, path.slice(1));
-      throw new RpcError("OVERLOADED", "The authority has more calls than it can answer", {
-        metadata: { shed: sheddingClass },
-        retryAfterMs: retryAfterMs(),
-      });
+      throw new RpcError(
+        "OVERLOADED",
+        "The authority instance is overloaded and did not process the call; retry after a delay",
+        {
+          metadata: { shed: sheddingClass },
+          retryAfterMs: retryAfterMs(),
+        },
+      );
     }
     this.#requireShare(sheddingClass, caller);
   }
@@ -203,10 +207,15 @@ export class Overload {
     // Looked at before the call is added: the heaviest one is let in where there is no other.
     if ((this.#callers.get(caller) ?? 0) >= bound) {
       this.counters.callerBusy += 1;
-      throw new RpcError("RATE_LIMITED", "The caller has as many calls in flight as it may", {
-        metadata: { limit: "calls_per_caller_max", bound: String(bound) },
-        retryAfterMs: retryAfterMs(),
-      });
+      throw new RpcError(
+        "RATE_LIMITED",
+        `Too many calls in flight from this caller: their total weight has reached ${bound}, ` +
+          "the limit derived from calls_per_caller_max; retry after a delay",
+        {
+          metadata: { limit: "calls_per_caller_max", bound: String(bound) },
+          retryAfterMs: retryAfterMs(),
+        },
+      );
     }
   }
 

@@ -95,6 +95,18 @@ const FILE_KEYS: Readonly<Record<RateName, string>> = {
   emptyRevocationsPerCallerMax: "empty_revocations_per_caller_max",
 };
 
+/** What each limit counts, in words that fit after "Too many". */
+const COUNTED: Readonly<Record<RateName, string>> = {
+  createsPerCallerMax: "new sessions from this caller",
+  createsPerTenantMax: "new sessions from this caller for this tenant",
+  createsPerSubjectMax: "new sessions for this subject",
+  changesPerCallerMax: "session changes from this caller",
+  changesPerTenantMax: "session changes from this caller for this tenant",
+  missesPerCallerMax: "unknown tokens from this caller",
+  missesPerSessionMax: "unknown tokens for this session id",
+  emptyRevocationsPerCallerMax: "revocations from this caller that match no session",
+};
+
 /** Counts creations, changes and misses, and refuses what is above the limits. */
 export class RateLimits {
   /** The number of refusals of each limit, by its name in the file. */
@@ -188,8 +200,10 @@ export class RateLimits {
   #refuse(name: RateName, { msBeforeNext }: RateLimiterRes): never {
     const limit = FILE_KEYS[name];
     this.refusals.set(limit, (this.refusals.get(limit) ?? 0) + 1);
-    throw new RpcError("RATE_LIMITED", "There were too many such calls: try again later", {
-      metadata: { limit, bound: String(this.#limiters[name]?.points) },
+    const { points, duration } = this.#limiters[name] ?? {};
+    const allowed = `${limit} allows ${String(points)} per ${String(duration)} s`;
+    throw new RpcError("RATE_LIMITED", `Too many ${COUNTED[name]}: ${allowed}; retry later`, {
+      metadata: { limit, bound: String(points) },
       retryAfterMs: Math.max(1, Math.ceil(msBeforeNext)),
     });
   }

@@ -58,6 +58,6 @@ export function readable(service: ServiceDefinition): ServiceDefinition {
 /** Throws INVALID_ARGUMENT for a request that could not be read. */
 export function refuseUnreadable(request: unknown): void {
   if (request instanceof Unreadable) {
-    throw invalidField("request", "an encoded message of the method's type");
+    throw invalidField("request", "a valid protobuf encoding of the method's request type");
   }
 }

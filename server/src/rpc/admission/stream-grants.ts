@@ -21,7 +21,7 @@ export class StreamGrants {
         try {
           confirm();
         } catch (error) {
-          reject(error instanceof Error ? error : new Error("The grant was lost"));
+          reject(error instanceof Error ? error : new Error("The stream is no longer authorized"));
         }
       };
     });

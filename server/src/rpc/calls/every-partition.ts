@@ -4,7 +4,7 @@ import type { Revision } from "../../session/revision.js";
 import type { RevocationScope, RevokeScopeCommand } from "../../store/commands/revoke-scope.js";
 import type { SessionStore } from "../../store/session-store.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
-import { RpcError } from "../wire/status.js";
+import { internalError, RpcError } from "../wire/status.js";
 import { refuseReusedId, type IdempotentCall, requestRecord } from "./idempotent-call.js";
 
 const PARTITIONS: readonly number[] = Array.from({ length: PARTITION_COUNT }, (_, index) => index);
@@ -32,7 +32,8 @@ export async function inEveryPartition<Result>(
   }
   if (done.length > 0 && failures.every(isRefusal)) {
     throw new StoreUnavailableError(
-      `Cannot ${attempt}: ${done.length} of ${partitions.length} partitions confirmed`,
+      `Cannot ${attempt}: only ${done.length} of ${partitions.length} partitions confirmed the ` +
+        "change",
       "unknown",
     );
   }
@@ -86,7 +87,7 @@ export async function cutEverywhere(
         throw tooManyCutoffs(result.limit);
       case "no-sessions":
       case "except-not-live":
-        throw new RpcError("INTERNAL", "The authority failed to answer; its log has the cause");
+        throw internalError();
     }
   });
   return {
@@ -100,6 +101,7 @@ export async function cutEverywhere(
 export function tooManyCutoffs(limit: number): RpcError {
   return new RpcError(
     "TOO_MANY_CUTOFFS",
-    `The tenant has as many cutoffs as are kept: at most ${limit}`,
+    `The tenant is at its limit of ${limit} concurrent revocations by client_id; revoke the ` +
+      "sessions by id, or retry after older revocations expire",
   );
 }

@@ -15,6 +15,9 @@ export function explain(error: unknown, method: string, log: Log): RpcError {
     return rpcError;
   }
   const requestId = randomUUID();
-  log.error({ method, requestId, at: traceOf(error) }, "call failed for an unknown reason");
+  log.error(
+    { method, requestId, at: traceOf(error) },
+    "call failed with an unexpected error; the caller received INTERNAL",
+  );
   return new RpcError("INTERNAL", rpcError.message, { metadata: { log_id: requestId } });
 }

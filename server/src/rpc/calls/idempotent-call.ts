@@ -41,7 +41,8 @@ export function refuseReusedId<Result extends { readonly kind: string }>(
   if (isRequestIdReused(result)) {
     throw new RpcError(
       "REQUEST_ID_REUSED",
-      "Cannot use request_id again with other arguments: it names a call of the last 10 minutes",
+      "This request_id was used with different arguments in the last 10 minutes; use a new " +
+        "request_id for a new request",
       { metadata: { field: "request_id" } },
     );
   }
@@ -56,7 +57,8 @@ function isRequestIdReused(result: { readonly kind: string }): result is Request
 export function requestSuperseded(sessionId: string): RpcError {
   return new RpcError(
     "REQUEST_SUPERSEDED",
-    "The call was applied before and its token cannot be handed out again",
+    "An earlier attempt of this request succeeded, but its token cannot be returned again " +
+      "because the session has changed or retry_secret is missing or different; do not retry",
     { metadata: { session_id: sessionId } },
   );
 }

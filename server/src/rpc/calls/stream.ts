@@ -88,7 +88,7 @@ async function holdWhileGranted(
   await grants.hold(() => {
     const now = admission.readmit(call, call.request);
     if (!seesTheSame(call.request, context.caller, now)) {
-      throw new RpcError("DRAINING", "What the caller may see has changed: reconnect");
+      throw new RpcError("DRAINING", "The caller's allowed tenants have changed; reconnect");
     }
   }, serve);
 }

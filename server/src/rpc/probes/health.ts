@@ -111,7 +111,10 @@ export class Health {
     try {
       const answer = this.#answer(call.request.service);
       if (answer.status === "SERVICE_UNKNOWN") {
-        callback({ code: GrpcCode.NOT_FOUND, details: "There is no service of that name" });
+        callback({
+          code: GrpcCode.NOT_FOUND,
+          details: 'Unknown service name; use "" for readiness or "liveness" for liveness',
+        });
       } else {
         callback(null, answer);
       }
@@ -146,13 +149,15 @@ export class Health {
     if (length > NAME_CHARS_MAX) {
       throw new RpcError(
         "INVALID_FIELD",
-        `Cannot watch a service whose name has ${length} characters: at most ${NAME_CHARS_MAX}`,
+        `Cannot accept service: it must be at most ${NAME_CHARS_MAX} characters, but it has ` +
+          `${length}; send a shorter name`,
       );
     }
     if (this.#watches.size >= HEALTH_WATCHES_MAX) {
       throw new RpcError(
         "TOO_MANY_WATCHERS",
-        `Cannot watch health: the replica holds ${HEALTH_WATCHES_MAX} such streams, as many as it may`,
+        `This authority instance is at its limit of ${HEALTH_WATCHES_MAX} health streams; ` +
+          "retry later or call Check instead",
         { retryAfterMs: STREAM_RETRY_MS },
       );
     }
@@ -180,13 +185,13 @@ export class Health {
     const unlogged = changesUntold === 0 ? {} : { changesUntold };
     const forMs = Math.round(troubledMs);
     if (trouble === undefined) {
-      log.info({ afterMs: forMs, ...unlogged }, "ready: health says SERVING");
+      log.info({ afterMs: forMs, ...unlogged }, "ready: health checks now return SERVING");
       return;
     }
     log.warn(
       { partitions: this.#latePartitions, forMs, ...unlogged },
-      `${isRepeat ? "still not" : "not"} ready, health says NOT_SERVING: ` +
-        `partitions were not served within ${readyWithinMs} ms`,
+      `${isRepeat ? "still not" : "not"} ready: some partitions of the store were unusable for ` +
+        `the last ${readyWithinMs} ms, so health checks return NOT_SERVING; check Redis`,
     );
   }
 }

@@ -44,7 +44,7 @@ export function parseReceiver(request: PositionedRequest, bounds: PositionBounds
   if (request.position.length > 0 && request.deploymentId !== bounds.deploymentId) {
     throw new RpcError(
       "WRONG_DEPLOYMENT",
-      "Cannot resume: the position comes from another deployment",
+      "Cannot resume: deployment_id does not match this deployment; retry without a position",
       { metadata: { field: "deployment_id" } },
     );
   }
@@ -52,7 +52,10 @@ export function parseReceiver(request: PositionedRequest, bounds: PositionBounds
   const position = new Map<number, Revision>();
   for (const revision of request.position.map(fromWireRevision)) {
     if (revision.generation > generationMax) {
-      throw invalidField("position.generation", "at most one hour ahead of this replica");
+      throw invalidField(
+        "position.generation",
+        "a timestamp at most one hour ahead of this authority instance",
+      );
     }
     position.set(revision.partition, revision);
   }

@@ -38,18 +38,24 @@ function endOf(cause: CloseCause): RpcError {
   switch (cause) {
     case "ended":
       // Nobody is left to read it.
-      return new RpcError("NOT_STARTED", "The stream was closed");
+      return new RpcError("NOT_STARTED", "The client or the network closed the stream");
     case "drained":
-      return new RpcError("DRAINING", "The replica ends this stream: reconnect");
+      return new RpcError(
+        "DRAINING",
+        "The authority instance is shutting down or the stream reached its maximum age; " +
+          "reconnect",
+      );
     case "too-slow":
       return new RpcError(
         "WATCHER_TOO_SLOW",
-        "The watcher did not read for as long as max_staleness: reconnect with the position",
+        "The client read nothing from the stream within max_staleness; reconnect and resume " +
+          "from the last position",
       );
     case "behind":
       return new RpcError(
         "BEHIND",
-        "This replica has been behind the position for as long as max_staleness",
+        "This authority instance did not catch up with the requested log position within " +
+          "max_staleness; reconnect to another instance",
       );
   }
 }

@@ -45,7 +45,7 @@ export const GET_STATS_RULES = rulesOf<GetStatsRequest>({
   days: [inRange("days", (m) => m.days, { min: 0, max: STATISTICS_DAYS_MAX })],
   tenantId: [
     identifier("tenant_id", (m) => m.tenantId, NAME_BYTES),
-    plain("tenant_id", "empty where days is 0", (m) => m.tenantId === "" || m.days > 0),
+    plain("tenant_id", "empty if days is 0", (m) => m.tenantId === "" || m.days > 0),
   ],
 });
 
@@ -78,7 +78,7 @@ export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
   pageToken: [],
   maxAge: [
     duration("max_age", (m) => m.maxAge),
-    plain("max_age", "absent where since is given", (m) => {
+    plain("max_age", "unset if since is set", (m) => {
       return m.maxAge === undefined || m.since === undefined;
     }),
   ],
@@ -112,7 +112,7 @@ export function incidentRules(maxStalenessMs: number): RuleTable<SetIncidentMode
     {
       lasts: [
         duration("lasts", (m) => m.lasts),
-        plain("lasts", "given, and at most 7 days", (m) => {
+        plain("lasts", "set to a duration of at most 7 days", (m) => {
           return m.lasts !== undefined && ceilMillis(m.lasts) <= INCIDENT_MS_MAX;
         }),
       ],
@@ -120,7 +120,7 @@ export function incidentRules(maxStalenessMs: number): RuleTable<SetIncidentMode
         duration("max_staleness", (m) => m.maxStaleness),
         plain(
           "max_staleness",
-          `absent, or ${MAX_STALENESS_MS.min} to ${maxStalenessMs} ms`,
+          `unset or from ${MAX_STALENESS_MS.min} to ${maxStalenessMs} ms`,
           ({ maxStaleness }) => {
             const millis = maxStaleness === undefined ? maxStalenessMs : ceilMillis(maxStaleness);
             return (
@@ -134,7 +134,7 @@ export function incidentRules(maxStalenessMs: number): RuleTable<SetIncidentMode
       stopCreating: [],
     },
     [
-      plain("lasts", "zero where nothing is tightened", (m) => {
+      plain("lasts", "zero unless max_staleness, stop_caching or stop_creating is set", (m) => {
         const isTightening = m.maxStaleness !== undefined || m.stopCaching || m.stopCreating;
         return isTightening || m.lasts === undefined || ceilMillis(m.lasts) === 0;
       }),

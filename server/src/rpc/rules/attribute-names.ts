@@ -15,7 +15,8 @@ export function refuseDeniedNames(
     if (found !== undefined) {
       throw invalidField(
         field,
-        `without a name that ends in ${JSON.stringify(found)}: it is denied`,
+        "free of names that suggest a secret (denied_attributes)",
+        `one name ends in ${JSON.stringify(found)}; do not store secrets in a session`,
       );
     }
   }

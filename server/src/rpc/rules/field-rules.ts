@@ -30,6 +30,11 @@ export interface FieldRule<Message> {
   readonly bound: string;
   readonly limit: RuleLimit | undefined;
   readonly holds: (message: Message) => boolean;
+  /**
+   * Describes what was found and what to do, in words that fit after "but". It is called only if
+   * the rule is violated. It may report sizes, counts and numbers, but never text from the request.
+   */
+  readonly finding: ((message: Message) => string) | undefined;
 }
 
 /** Every rule of a message. The caller is told the first that does not hold. */
@@ -89,6 +94,10 @@ const DURATION_SECONDS_MAX = 315_576_000_000n;
 /** The last instant that the contract of Timestamp has, in seconds. */
 const TIMESTAMP_SECONDS_MAX = 253_402_300_799n;
 const SAFE_INTEGERS = 2n ** 53n;
+const CORRECT_IT = "correct the request before retrying";
+
+/** The format of a session id, in words. */
+export const SESSION_ID_FORMAT = "24 letters and digits, starting with 00 to 0f";
 
 /** Makes the table of a message: the rules of its fields in order, then those between fields. */
 export function rulesOf<Message>(
@@ -112,7 +121,7 @@ function isTable<Message>(entry: RuleTable<Message> | object): entry is RuleTabl
 export function enforceRules<Message>(table: RuleTable<Message>, message: Message): void {
   const broken = brokenRule(table, message);
   if (broken !== undefined) {
-    throw invalidField(broken.field, broken.bound);
+    throw invalidField(broken.field, broken.bound, broken.finding?.(message));
   }
 }
 
@@ -125,10 +134,31 @@ export function brokenRule<Message>(
 }
 
 /** Makes the INVALID_ARGUMENT for a field. Neither text may quote the request. */
-export function invalidField(field: string, bound: string): RpcError {
-  return new RpcError("INVALID_FIELD", `Cannot accept ${field}: it must be ${bound}`, {
+export function invalidField(field: string, bound: string, finding?: string): RpcError {
+  const rest = finding === undefined ? `; ${CORRECT_IT}` : `, but ${finding}`;
+  return new RpcError("INVALID_FIELD", `Cannot accept ${field}: it must be ${bound}${rest}`, {
     metadata: { field, bound },
   });
+}
+
+/** Returns a copy of a rule whose error also reports what was found. */
+export function withFinding<Message>(
+  rule: FieldRule<Message>,
+  finding: (message: Message) => string,
+): FieldRule<Message> {
+  return { ...rule, finding };
+}
+
+/** Describes a value of the wrong size, for a rule's finding. */
+export function sizeFinding(bytes: number): string {
+  return `it has ${countBytes(bytes)}; ${CORRECT_IT}`;
+}
+
+/** Describes the first string of a list that is empty or too long, by its index and size. */
+export function entryFinding(entries: readonly string[], bytesMax: number): string {
+  const sizes = entries.map(utf8Bytes);
+  const index = sizes.findIndex((bytes) => bytes === 0 || bytes > bytesMax);
+  return `the entry at index ${index} has ${countBytes(sizes[index] ?? 0)}; correct or remove it`;
 }
 
 /** An identifier: bounded and without control characters. */
@@ -140,8 +170,12 @@ export function identifier<Message>(
   const size = textRule(field, read, bounds);
   return {
     ...size,
-    bound: `${size.bound}, UTF-8 without control characters`,
+    bound: `${size.bound} of UTF-8 without control characters`,
     holds: (message) => size.holds(message) && !UNPRINTABLE.test(read(message)),
+    finding: (message) =>
+      size.holds(message)
+        ? "it contains control characters or invalid UTF-8; remove them"
+        : textFinding(read(message), bounds.bytesMax),
   };
 }
 
@@ -161,6 +195,10 @@ export function requestId<Message>(read: (message: Message) => string): FieldRul
     ...size,
     bound: "at most 64 printable ASCII characters",
     holds: (message) => read(message).length <= 64 && PRINTABLE_ASCII.test(read(message)),
+    finding: (message) =>
+      PRINTABLE_ASCII.test(read(message))
+        ? textFinding(read(message), 64)
+        : "it contains other characters; remove them",
   };
 }
 
@@ -172,9 +210,10 @@ export function itemCount<Message>(
 ): FieldRule<Message> {
   return {
     field,
-    bound: `at most ${max} items`,
+    bound: `a list of at most ${max} items`,
     limit: { kind: "items", min: 0, max },
     holds: (message) => read(message).length <= max,
+    finding: (message) => `it has ${read(message).length}; send fewer in one request`,
   };
 }
 
@@ -189,6 +228,7 @@ export function inRange<Message>(
     bound: `from ${range.min} to ${range.max}`,
     limit: { kind: "value", ...range },
     holds: (message) => read(message) >= range.min && read(message) <= range.max,
+    finding: (message) => `it is ${read(message)}; ${CORRECT_IT}`,
   };
 }
 
@@ -198,8 +238,13 @@ export function knownEnum<Message>(
   read: (message: Message) => number,
   known: Readonly<Record<string, number>>,
 ): FieldRule<Message> {
-  const numbers = new Set(Object.values(known).filter((number) => number >= 0));
-  return plain(field, "a value of its enum", (message) => numbers.has(read(message)));
+  const values = Object.entries(known).filter(([, number]) => number >= 0);
+  const numbers = new Set(values.map(([, number]) => number));
+  const bound = `one of ${values.map(([name]) => name).join(", ")}`;
+  return withFinding(
+    plain(field, bound, (message) => numbers.has(read(message))),
+    (message) => `it is the number ${read(message)}; ${CORRECT_IT}`,
+  );
 }
 
 /** A rule that is none of the common kinds. */
@@ -208,7 +253,7 @@ export function plain<Message>(
   bound: string,
   holds: (message: Message) => boolean,
 ): FieldRule<Message> {
-  return { field, bound, limit: undefined, holds };
+  return { field, bound, limit: undefined, holds, finding: undefined };
 }
 
 /** A duration that is absent, or valid and not negative. */
@@ -216,7 +261,7 @@ export function duration<Message>(
   field: string,
   read: (message: Message) => Duration | undefined,
 ): FieldRule<Message> {
-  return plain(field, "a duration of zero to 315,576,000,000 seconds", (message) => {
+  return plain(field, "a valid duration from 0 to 10,000 years", (message) => {
     const value = read(message);
     return (
       value === undefined ||
@@ -231,7 +276,7 @@ export function pastInstant<Message>(
   read: (message: Message) => Timestamp | undefined,
   nowMs: () => number,
 ): FieldRule<Message> {
-  const bound = `an instant from 1970 to now, with ${CLOCK_SKEW_MS / 1000} s for skewed clocks`;
+  const bound = `a time from 1970 to at most ${CLOCK_SKEW_MS / 1000} s after the authority's clock`;
   return plain(field, bound, (message) => {
     const value = read(message);
     if (value === undefined) return true;
@@ -245,7 +290,7 @@ export function instant<Message>(
   field: string,
   read: (message: Message) => Timestamp | undefined,
 ): FieldRule<Message> {
-  return plain(field, "absent, or an instant from 1970 to 9999", (message) => {
+  return plain(field, "unset or a time in the years 1970 to 9999", (message) => {
     const { seconds, nanos } = read(message) ?? { seconds: 0n, nanos: 0 };
     return isNanos(nanos) && seconds >= 0n && seconds <= TIMESTAMP_SECONDS_MAX;
   });
@@ -257,7 +302,7 @@ export function futureInstant<Message>(
   read: (message: Message) => Timestamp | undefined,
   nowMs: () => number,
 ): FieldRule<Message> {
-  return plain(field, "an instant after now, by the authority's clock", (message) => {
+  return plain(field, "in the future according to the authority's clock", (message) => {
     const value = read(message);
     return (
       value === undefined ||
@@ -275,7 +320,7 @@ export function amr<Message>(
 ): RuleTable<Message> {
   return [
     itemCount(field, read, 16),
-    plain(field, "methods of 1 to 32 characters of A-Z a-z 0-9 _ . : -", (message) =>
+    plain(field, "a list of method names with 1 to 32 characters from [A-Za-z0-9_.:-]", (message) =>
       read(message).every((method) => AMR_METHOD.test(method)),
     ),
   ];
@@ -288,7 +333,7 @@ export function sessionId<Message>(
 ): FieldRule<Message> {
   return plain(
     field,
-    "a session id: 00 to 0f and 22 of 0-9 A-Z a-z",
+    `a session id (${SESSION_ID_FORMAT})`,
     (message) => parseSessionId(read(message)) !== undefined,
   );
 }
@@ -300,7 +345,7 @@ export function revision<Message>(
 ): FieldRule<Message> {
   return plain(
     field,
-    `a revision with a partition below ${PARTITION_COUNT} and numbers below 2^53`,
+    `a revision with partition below ${PARTITION_COUNT} and generation and sequence below 2^53`,
     (message) => {
       const value = read(message);
       return (
@@ -334,7 +379,19 @@ function textRule<Message>(
         ? true
         : utf8Bytes(text) <= bytesMax && utf8Bytes(text) >= bytesMin;
     },
+    finding: (message) => textFinding(read(message), bytesMax),
   };
+}
+
+/** Describes a string that is too short or too long, without quoting it. */
+export function textFinding(text: string, bytesMax: number): string {
+  const bytes = utf8Bytes(text);
+  if (bytes === 0) return "it is empty; set a value";
+  return bytes > bytesMax ? `it has ${bytes} bytes; send a shorter value` : sizeFinding(bytes);
+}
+
+function countBytes(bytes: number): string {
+  return bytes === 1 ? "1 byte" : `${bytes} bytes`;
 }
 
 function isNanos(nanos: number): boolean {

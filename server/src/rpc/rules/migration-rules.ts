@@ -36,13 +36,13 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
   identifier("foreign_id", (m) => m.foreignId, FOREIGN_ID_BYTES),
   plain(
     "session",
-    "given, without tenant_id, request_id and retry_secret",
+    "set, with its tenant_id, request_id and retry_secret left empty",
     ({ session }) =>
       session?.tenantId === "" && session.requestId === "" && session.retrySecret.length === 0,
   ),
   plain(
     "session",
-    "without the foreign id in any field: it is a secret",
+    "free of the foreign_id in every field, because that id is a secret",
     ({ session, foreignId }) =>
       session === undefined ||
       !Buffer.from(CreateSessionRequest.encode(session).finish()).includes(foreignId),
@@ -51,7 +51,7 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
   instant("idle_expires_at", (m) => m.idleExpiresAt),
   plain(
     "idle_expires_at",
-    "absent without session.lifetime.idle_timeout",
+    "unset unless session.lifetime.idle_timeout is set",
     (m) => m.idleExpiresAt === undefined || m.session?.lifetime?.idleTimeout !== undefined,
   ),
 ];

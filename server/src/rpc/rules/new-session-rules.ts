@@ -49,7 +49,7 @@ export function onlyForNewSession(
   field: string,
   isAbsent: (message: RotateSessionRequest) => boolean,
 ): FieldRule<RotateSessionRequest> {
-  return plain(field, "absent without bind_subject", (message) => {
+  return plain(field, "unset unless bind_subject is set", (message) => {
     return message.bindSubject !== "" || isAbsent(message);
   });
 }
@@ -61,6 +61,6 @@ function timeout<Message>(
 ): RuleTable<Message> {
   return [
     duration(field, read),
-    plain(field, "at least a second", (message) => (read(message)?.seconds ?? 1n) >= 1n),
+    plain(field, "at least 1 second", (message) => (read(message)?.seconds ?? 1n) >= 1n),
   ];
 }

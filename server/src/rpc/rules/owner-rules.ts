@@ -30,7 +30,7 @@ export function owner<Message extends Owned>(): FieldsOf<Owned, Message> {
       identifier("subject", (m) => m.subject ?? "", { bytesMax: SUBJECT_BYTES_MAX }),
       plain(
         "subject",
-        "absent without tenant_id",
+        "unset unless tenant_id is set",
         (m) => m.subject === undefined || m.tenantId !== "",
       ),
     ],
@@ -43,7 +43,7 @@ export function ownedSessionId<Message extends Owned>(
 ): RuleTable<Message> {
   return [
     sessionIdIfNamed("owned_session_id", read),
-    plain("tenant_id", "1 to 128 bytes with owned_session_id", (m) => {
+    plain("tenant_id", "set if owned_session_id is set", (m) => {
       return read(m) === undefined || m.tenantId !== "";
     }),
   ];

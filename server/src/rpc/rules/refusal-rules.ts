@@ -34,7 +34,7 @@ export const REPORT_RULES = rulesOf<ReportRefusalsRequest>({
   omitted: [],
   counts: [
     itemCount("counts", (m) => m.counts, COUNTS_MAX),
-    plain("counts.outcome", "each once", (m) => {
+    plain("counts.outcome", "different in each entry", (m) => {
       return new Set(m.counts.map(({ outcome }) => outcome)).size === m.counts.length;
     }),
   ],
@@ -43,9 +43,13 @@ export const REPORT_RULES = rulesOf<ReportRefusalsRequest>({
 /** The rules of each number of routine refusals. */
 export const COUNT_RULES = rulesOf<ReportRefusalsRequest_OutcomeCount>({
   outcome: [
-    plain("counts.outcome", "a refusal other than BINDING_MISMATCH", (m) => {
-      return ROUTINE_REFUSALS.includes(m.outcome);
-    }),
+    plain(
+      "counts.outcome",
+      "an outcome other than UNSPECIFIED, VALID and BINDING_MISMATCH",
+      (m) => {
+        return ROUTINE_REFUSALS.includes(m.outcome);
+      },
+    ),
   ],
   count: [inRange("counts.count", (m) => m.count, { min: 1, max: REFUSALS_MAX })],
 });
@@ -60,7 +64,7 @@ export const REFUSAL_RULES = rulesOf<ReportRefusalsRequest_Item>({
   ],
   count: [inRange("items.count", (m) => m.count, { min: 1, max: REFUSALS_MAX })],
   bindingFields: [
-    plain("items.binding_fields", `each once, of ${BINDING_FIELDS.join(", ")}`, (m) => {
+    plain("items.binding_fields", `distinct names from ${BINDING_FIELDS.join(", ")}`, (m) => {
       return (
         new Set(m.bindingFields).size === m.bindingFields.length &&
         m.bindingFields.every((field) => BINDING_FIELDS.includes(field))

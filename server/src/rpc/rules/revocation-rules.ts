@@ -1,7 +1,15 @@
 import type { SyncRevocationsRequest, WatchRevocationsRequest } from "@coatcheck/proto";
 
 import { PARTITION_COUNT } from "../../session/partition.js";
-import { identifier, itemCount, plain, rulesOf, utf8Bytes } from "./field-rules.js";
+import {
+  entryFinding,
+  identifier,
+  itemCount,
+  plain,
+  rulesOf,
+  utf8Bytes,
+  withFinding,
+} from "./field-rules.js";
 
 /** The fields that both requests of the service have: those of WatchRevocations. */
 export type PositionedRequest = WatchRevocationsRequest;
@@ -22,7 +30,7 @@ export const RECEIVER_RULES = rulesOf<PositionedRequest>({
     ),
     plain(
       "position.partition",
-      "named once",
+      "different in each entry",
       (m) => new Set(m.position.map(({ partition }) => partition)).size === m.position.length,
     ),
     plain("position.generation", "below 2^53", (m) =>
@@ -34,8 +42,11 @@ export const RECEIVER_RULES = rulesOf<PositionedRequest>({
   ],
   tenantIds: [
     itemCount("tenant_ids", (m) => m.tenantIds, TENANTS_MAX),
-    plain("tenant_ids", "tenant ids of 1 to 128 bytes", (m) =>
-      m.tenantIds.every((id) => id !== "" && utf8Bytes(id) <= 128),
+    withFinding(
+      plain("tenant_ids", "a list of tenant ids of 1 to 128 bytes each", (m) =>
+        m.tenantIds.every((id) => id !== "" && utf8Bytes(id) <= 128),
+      ),
+      (m) => entryFinding(m.tenantIds, 128),
     ),
   ],
   deploymentId: [identifier("deployment_id", (m) => m.deploymentId, { bytesMax: 128 })],

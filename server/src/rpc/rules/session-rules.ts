@@ -16,6 +16,7 @@ import {
 import {
   amr,
   duration,
+  entryFinding,
   type FieldRule,
   freeText,
   identifier,
@@ -29,7 +30,9 @@ import {
   rulesOf,
   type RuleTable,
   sessionId,
+  sizeFinding,
   utf8Bytes,
+  withFinding,
 } from "./field-rules.js";
 import { device, lifetime, onlyForNewSession } from "./new-session-rules.js";
 import {
@@ -46,7 +49,7 @@ const ATTRIBUTES_BYTES_MAX = 8192;
 /** Attributes of one session, in number. Above it the count itself is the cost. */
 const ATTRIBUTES_MAX = 64;
 /** The bound of `attributesFit`, in words. */
-export const ATTRIBUTES_BOUND = `at most ${ATTRIBUTES_MAX} attributes and ${ATTRIBUTES_BYTES_MAX} bytes, keys and values together`;
+export const ATTRIBUTES_BOUND = `within ${ATTRIBUTES_MAX} attributes and ${ATTRIBUTES_BYTES_MAX} bytes of keys and values in total`;
 /** Items of a batch: 256 replies of 320 bytes stay far below what a client accepts. */
 const BATCH_ITEMS_MAX = 256;
 /** Uses in one TouchSessions: 71 kB, below the message limit (S-40). */
@@ -87,8 +90,11 @@ export function timedRules(nowMs: () => number): TimedRules {
       actor: [identifier("actor", (m) => m.actor, { bytesMax: SUBJECT_BYTES_MAX })],
       requestId: [requestId((m) => m.requestId)],
       retrySecret: [
-        plain("retry_secret", "32 bytes, or absent", ({ retrySecret }) =>
-          [0, 32].includes(retrySecret.length),
+        withFinding(
+          plain("retry_secret", "empty or exactly 32 bytes", ({ retrySecret }) =>
+            [0, 32].includes(retrySecret.length),
+          ),
+          (m) => sizeFinding(m.retrySecret.length),
         ),
       ],
       lifetime: lifetime<CreateSessionRequest>(nowMs),
@@ -131,13 +137,16 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     anyTenant: {
       tenantIds: [
         itemCount("any_tenant.tenant_ids", (m) => m.anyTenant?.tenantIds ?? [], TENANTS_MAX),
-        plain(
-          "any_tenant.tenant_ids",
-          "tenant ids of 1 to 128 bytes",
-          ({ anyTenant }) =>
-            anyTenant?.tenantIds.every(
-              (id) => id !== "" && utf8Bytes(id) <= TENANT_BYTES.bytesMax,
-            ) ?? true,
+        withFinding(
+          plain(
+            "any_tenant.tenant_ids",
+            "a list of tenant ids of 1 to 128 bytes each",
+            ({ anyTenant }) =>
+              anyTenant?.tenantIds.every(
+                (id) => id !== "" && utf8Bytes(id) <= TENANT_BYTES.bytesMax,
+              ) ?? true,
+          ),
+          (m) => entryFinding(m.anyTenant?.tenantIds ?? [], TENANT_BYTES.bytesMax),
         ),
       ],
     },
@@ -146,8 +155,11 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     touch: [knownEnum("touch", (m) => m.touch, TouchMode)],
     audienceClientIds: [
       itemCount("audience_client_ids", (m) => m.audienceClientIds, 16),
-      plain("audience_client_ids", "client ids of 1 to 128 bytes", (m) =>
-        m.audienceClientIds.every((id) => id !== "" && utf8Bytes(id) <= NAME_BYTES.bytesMax),
+      withFinding(
+        plain("audience_client_ids", "a list of client ids of 1 to 128 bytes each", (m) =>
+          m.audienceClientIds.every((id) => id !== "" && utf8Bytes(id) <= NAME_BYTES.bytesMax),
+        ),
+        (m) => entryFinding(m.audienceClientIds, NAME_BYTES.bytesMax),
       ),
     ],
     binding: {
@@ -165,18 +177,18 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
       sessionId: [sessionIdIfNamed("followed.session_id", (m) => m.followed?.sessionId)],
       tokenFamily: [
         revision("followed.token_family", (m) => m.followed?.tokenFamily),
-        plain("followed.token_family", "the `token_family` of a VALID answer", ({ followed }) => {
+        plain("followed.token_family", "copied from an earlier VALID response", ({ followed }) => {
           return followed === undefined || followed.tokenFamily !== undefined;
         }),
       ],
     },
   },
   [
-    plain("any_tenant", "absent with `tenant_id` or `followed`", (m) => {
+    plain("any_tenant", "unset if tenant_id or followed is set", (m) => {
       return m.anyTenant === undefined || (m.tenantId === "" && m.followed === undefined);
     }),
-    plain("token", "empty with `followed`", (m) => m.followed === undefined || m.token === ""),
-    plain("touch", "PEEK with `followed`: nobody used the session", (m) => {
+    plain("token", "empty if followed is set", (m) => m.followed === undefined || m.token === ""),
+    plain("touch", "PEEK if followed is set", (m) => {
       return m.followed === undefined || m.touch === TouchMode.PEEK;
     }),
   ],
@@ -195,7 +207,12 @@ export const TOUCH_RULES = rulesOf<TouchSessionsRequest>({
 /** The rules of each item of TouchSessions. */
 export const TOUCH_ITEM_RULES = rulesOf<TouchSessionsRequest_Item>({
   sessionId: [sessionId("items.session_id", (m) => m.sessionId)],
-  tokenSha256: [plain("items.token_sha256", "32 bytes", (m) => m.tokenSha256.length === 32)],
+  tokenSha256: [
+    withFinding(
+      plain("items.token_sha256", "32 bytes", (m) => m.tokenSha256.length === 32),
+      (m) => sizeFinding(m.tokenSha256.length),
+    ),
+  ],
   idleFor: [duration("items.idle_for", (m) => m.idleFor)],
   tenantId: [ownTenant("items.tenant_id", (m) => m.tenantId)],
 });
@@ -206,7 +223,7 @@ export const GET_RULES = rulesOf<GetSessionRequest>({
   ...owner<GetSessionRequest>(),
   attributeKeys: [
     itemCount("attribute_keys", (m) => m.attributeKeys, ATTRIBUTES_MAX),
-    plain("attribute_keys", "keys of 1 to 128 bytes", (m) => m.attributeKeys.every(isAttributeKey)),
+    attributeKeys("attribute_keys", (m) => m.attributeKeys),
   ],
   attributePrefix: [
     freeText("attribute_prefix", (m) => m.attributePrefix, { bytesMax: ATTRIBUTE_KEY_BYTES_MAX }),
@@ -234,17 +251,17 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
     ...ownedSessionId<UpdateSessionRequest>((m) =>
       m.ownedSessionId === "" ? undefined : m.ownedSessionId,
     ),
-    plain("owned_session_id", "absent with session_id", (m) => {
+    plain("owned_session_id", "empty if session_id is set", (m) => {
       return m.ownedSessionId === "" || m.sessionId === "";
     }),
   ],
   set: attributes("set", (m) => m.set),
   remove: [
     itemCount("remove", (m) => m.remove, ATTRIBUTES_MAX),
-    plain("remove", "keys of 1 to 128 bytes", (m) => m.remove.every(isAttributeKey)),
+    attributeKeys("remove", (m) => m.remove),
     plain(
       "remove",
-      "without a key that is also set",
+      "a list of keys that do not also appear in the set field",
       (m) => !m.remove.some((key) => m.set.has(key)),
     ),
   ],
@@ -270,16 +287,43 @@ export function attributesFit(attributes: ReadonlyMap<string, string>): boolean 
   return attributes.size <= ATTRIBUTES_MAX && bytes <= ATTRIBUTES_BYTES_MAX;
 }
 
+/** Describes attributes that do not fit into a session by their count and size, after "has". */
+export function attributesFinding(attributes: ReadonlyMap<string, string>): string {
+  const bytes = [...attributes].flat().reduce((sum, text) => sum + utf8Bytes(text), 0);
+  const count = attributes.size === 1 ? "1 attribute" : `${attributes.size} attributes`;
+  return `${count} and ${bytes} bytes; remove or shorten attributes`;
+}
+
 function attributes<Message>(
   field: string,
   read: (message: Message) => ReadonlyMap<string, string>,
 ): RuleTable<Message> {
   return [
-    plain(field, ATTRIBUTES_BOUND, (m) => attributesFit(read(m))),
-    plain(field, `under keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes`, (m) =>
-      [...read(m).keys()].every(isAttributeKey),
+    withFinding(
+      plain(field, ATTRIBUTES_BOUND, (m) => attributesFit(read(m))),
+      (m) => `it has ${attributesFinding(read(m))}`,
+    ),
+    withFinding(
+      plain(field, `a map with keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes`, (m) =>
+        [...read(m).keys()].every(isAttributeKey),
+      ),
+      (m) => {
+        const key = [...read(m).keys()].find((each) => !isAttributeKey(each)) ?? "";
+        return `one key has ${utf8Bytes(key)} bytes; rename that attribute`;
+      },
     ),
   ];
+}
+
+function attributeKeys<Message>(
+  field: string,
+  read: (message: Message) => readonly string[],
+): FieldRule<Message> {
+  const bound = `a list of keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes each`;
+  return withFinding(
+    plain(field, bound, (m) => read(m).every(isAttributeKey)),
+    (m) => entryFinding(read(m), ATTRIBUTE_KEY_BYTES_MAX),
+  );
 }
 
 function isAttributeKey(key: string): boolean {
@@ -292,7 +336,7 @@ function periodicRaisesNothing(
 ): FieldRule<RotateSessionRequest> {
   return plain(
     field,
-    "absent with PERIODIC",
+    "unset if trigger is PERIODIC",
     (message) => message.trigger !== RotationTrigger.PERIODIC || isAbsent(message),
   );
 }

@@ -20,7 +20,10 @@ import {
   requestId,
   rulesOf,
   type RuleTable,
+  SESSION_ID_FORMAT,
+  textFinding,
   utf8Bytes,
+  withFinding,
 } from "./field-rules.js";
 import { ownedSessionId, owner, sessionIdIfNamed, SUBJECT_BYTES_MAX } from "./owner-rules.js";
 import { NAME_BYTES, TENANT_BYTES } from "./session-rules.js";
@@ -37,7 +40,13 @@ const REVOKED_IDS_MAX = 256;
 /** The rules of RevokeSession. A malformed token is `found: false`, a malformed session id a mistake. */
 export const REVOKE_RULES = rulesOf<RevokeSessionRequest>({
   target: {
-    any: [plain("target", "a session_id or a token", (m) => m.target !== undefined)],
+    any: [
+      plain(
+        "target",
+        "set to a session_id, owned_session_id or token",
+        (m) => m.target !== undefined,
+      ),
+    ],
     sessionId: [
       sessionIdIfNamed("session_id", (m) =>
         m.target?.$case === "sessionId" ? m.target.value : undefined,
@@ -64,11 +73,14 @@ export const REVOKE_SUBJECT_RULES = rulesOf<RevokeSubjectSessionsRequest>({
       ),
     ],
     deviceId: [
-      plain(
-        "device_id",
-        "1 to 128 bytes",
-        ({ scope }) =>
-          scope?.$case !== "deviceId" || (scope.value !== "" && utf8Bytes(scope.value) <= 128),
+      withFinding(
+        plain(
+          "device_id",
+          "1 to 128 bytes",
+          ({ scope }) =>
+            scope?.$case !== "deviceId" || (scope.value !== "" && utf8Bytes(scope.value) <= 128),
+        ),
+        ({ scope }) => textFinding(scope?.value ?? "", 128),
       ),
     ],
   },
@@ -91,8 +103,14 @@ export function revokeTenantRules(nowMs: () => number): RuleTable<RevokeTenantSe
 export const BATCH_REVOKE_RULES = rulesOf<BatchRevokeSessionsRequest>({
   sessionIds: [
     itemCount("session_ids", (m) => m.sessionIds, REVOKED_IDS_MAX),
-    plain("session_ids", "session ids: 00 to 0f and 22 of 0-9 A-Z a-z", (m) =>
-      m.sessionIds.every((id) => parseSessionId(id) !== undefined),
+    withFinding(
+      plain("session_ids", `a list of session ids (${SESSION_ID_FORMAT})`, (m) =>
+        m.sessionIds.every((id) => parseSessionId(id) !== undefined),
+      ),
+      (m) => {
+        const index = m.sessionIds.findIndex((id) => parseSessionId(id) === undefined);
+        return `the entry at index ${index} is malformed; correct or remove it`;
+      },
     ),
   ],
   tenantId: [identifier("tenant_id", (m) => m.tenantId, NAME_BYTES)],

@@ -83,7 +83,7 @@ class Batch {
     const refused = new Set<string>();
     items.forEach((item, index) => {
       try {
-        if (item.anyTenant !== undefined) throw invalidField("any_tenant", "absent in a batch");
+        if (item.anyTenant !== undefined) throw invalidField("any_tenant", "unset in a batch");
         requireTenant(this.#context.caller, item.tenantId);
         const command = readValidate(item);
         if (command === undefined) {

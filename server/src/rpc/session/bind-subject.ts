@@ -133,14 +133,16 @@ function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
   if (bound.subject !== bindSubject) {
     throw new RpcError(
       "SUBJECT_ALREADY_BOUND",
-      "Cannot bind the session: it belongs to another subject",
+      "Cannot bind the session: it already belongs to another subject; create a new session " +
+        "instead",
       { metadata },
     );
   }
   if (lifetime !== undefined || (policy !== "" && policy !== policyNameOf(bound.policy))) {
     throw new RpcError(
       "SUBJECT_ALREADY_BOUND",
-      "Cannot change policy or lifetime of the session: it is bound already, end it and create one",
+      "Cannot change the policy or lifetime of a session that already has a subject; revoke " +
+        "it and create a new session",
       { metadata },
     );
   }

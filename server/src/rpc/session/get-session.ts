@@ -43,7 +43,12 @@ export async function getSession(
 
 /** The refusal of a session id that names nothing. */
 export function sessionNotFound(sessionId: string): RpcError {
-  return new RpcError("SESSION_NOT_FOUND", "There is no such session, or its record is gone", {
-    metadata: { session_id: sessionId },
-  });
+  return new RpcError(
+    "SESSION_NOT_FOUND",
+    "Session not found: it does not exist, belongs to another tenant or subject, or has " +
+      "been deleted",
+    {
+      metadata: { session_id: sessionId },
+    },
+  );
 }

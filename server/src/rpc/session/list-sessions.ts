@@ -69,7 +69,7 @@ function parsePageToken(text: string): ListCursor | undefined {
     sessionId === undefined ||
     parseSessionId(sessionId) === undefined
   ) {
-    throw invalidField("page_token", "a next_page_token of this method, or empty");
+    throw invalidField("page_token", "empty or the next_page_token of the previous response");
   }
   return { createdAtMs: Number(createdAtMs), sessionId };
 }

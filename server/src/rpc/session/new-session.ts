@@ -10,7 +10,7 @@ import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { refuseReusedId, requestSuperseded } from "../calls/idempotent-call.js";
-import { RpcError } from "../wire/status.js";
+import { internalError, RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 /** The parts of a new session that differ between creation, login, recovery and import. */
@@ -81,22 +81,39 @@ export function refuseUnlessCreated(outcome: CreateResult): Created {
     case "created":
       return result;
     case "limit-reached":
-      throw new RpcError("SESSION_LIMIT_REACHED", "The subject is at its session limit", {
-        metadata: { live_sessions: String(result.liveSessions) },
-      });
+      throw new RpcError(
+        "SESSION_LIMIT_REACHED",
+        "The subject has reached the policy's max_sessions_per_subject (active sessions: " +
+          `${result.liveSessions}); revoke one, then retry`,
+        {
+          metadata: { live_sessions: String(result.liveSessions) },
+        },
+      );
     case "device-full":
-      throw new RpcError("SESSION_LIMIT_REACHED", "The subject's device is at its session limit", {
-        metadata: { live_sessions: String(result.liveSessions), limit: "max_sessions_per_device" },
-      });
+      throw new RpcError(
+        "SESSION_LIMIT_REACHED",
+        "The subject's device has reached the policy's max_sessions_per_device (active " +
+          `sessions: ${result.liveSessions}); revoke one, then retry`,
+        {
+          metadata: {
+            live_sessions: String(result.liveSessions),
+            limit: "max_sessions_per_device",
+          },
+        },
+      );
     case "tenant-full":
-      throw new RpcError("TENANT_LIMIT_REACHED", "The tenant is at its cap on live sessions");
+      throw new RpcError(
+        "TENANT_LIMIT_REACHED",
+        "The tenant has reached its max_live_sessions; retry after some sessions end, or " +
+          "raise the limit",
+      );
     case "superseded":
     // Only a login and an import make a claim, and they handle this result themselves.
     case "claimed":
       throw requestSuperseded(result.sessionId);
     // Only a recovery is refused so, and answers it itself.
     case "unrecoverable":
-      throw new RpcError("INTERNAL", "The authority failed to answer; its log has the cause");
+      throw internalError();
   }
 }
 

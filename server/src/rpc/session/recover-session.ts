@@ -109,7 +109,7 @@ function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSession
   const restored = kept.find(({ version }) => BigInt(version) === restoreVersion);
   if (restored === undefined) {
     const versions = kept.map(({ version }) => version).join(", ");
-    throw invalidField("restore_version", `a version that is kept: ${versions}`);
+    throw invalidField("restore_version", `one of the stored versions (${versions})`);
   }
   return { ...last, attributes: Session.decode(restored.facts).attributes };
 }
@@ -121,7 +121,10 @@ function successorOf(
 ): NewSession {
   const { tenantId } = former;
   if (!allowsRecovery(environment, former.policy)) {
-    throw new RpcError("RECOVERY_NOT_ALLOWED", "The session's policy does not allow recovery");
+    throw new RpcError(
+      "RECOVERY_NOT_ALLOWED",
+      "The session's policy does not allow recovery; create a new session instead",
+    );
   }
   const policy = policyFor(environment, { tenantId, name: policyNameOf(former.policy) });
   const sessionId = mintSessionId(presented.partition);
@@ -174,7 +177,10 @@ function refuse(
   end?: SessionEnd,
 ): RecoverSessionResponse {
   if (outcome === "valid") {
-    throw new RpcError("SESSION_STILL_LIVE", "Cannot recover the session: it has not ended");
+    throw new RpcError(
+      "SESSION_STILL_LIVE",
+      "Cannot recover the session: it is still active; use its session token instead",
+    );
   }
   counters.countRecovery(outcome);
   return {

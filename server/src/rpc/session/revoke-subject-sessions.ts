@@ -14,7 +14,7 @@ import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { REVOKE_SUBJECT_RULES } from "../rules/termination-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
-import { RpcError } from "../wire/status.js";
+import { internalError, RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 // Ten sessions a batch: 100,000 of one device. More is a runaway issuer, and the repeat with the
@@ -78,11 +78,12 @@ async function revokeAll(
     case "except-not-live":
       throw new RpcError(
         "EXCEPT_SESSION_NOT_LIVE",
-        "Cannot spare except_session_id: it is not a live session of the subject",
+        "Nothing was revoked because except_session_id is not an active session of this " +
+          "subject; correct or omit it, then retry",
         { metadata: { field: "except_session_id" } },
       );
     case "no-sessions":
-      throw new RpcError("INTERNAL", "The authority failed to answer; its log has the cause");
+      throw internalError();
     case "too-many-cutoffs":
       throw tooManyCutoffs(result.limit);
   }
@@ -126,7 +127,8 @@ async function revokeDevice(
   }
   throw new RpcError(
     "STORE_OUTCOME_UNKNOWN",
-    "Ran out of time with some sessions revoked; a repeat with the same request_id goes on",
+    `The call stopped after revoking ${counted} of the device's sessions; retry with the ` +
+      "same request_id to revoke the rest",
     { metadata: { revoked: String(counted) } },
   );
 }

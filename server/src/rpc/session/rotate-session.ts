@@ -22,7 +22,7 @@ export async function rotateSession(
   enforceRules(rules, request);
   const trigger = fromWireTrigger(request.trigger);
   if (trigger === undefined) {
-    throw invalidField("trigger", "a value of its enum");
+    throw invalidField("trigger", "a RotationTrigger other than UNSPECIFIED");
   }
   const presented = parseToken(request.token);
   if (presented === undefined) {

@@ -87,9 +87,14 @@ export function policyFor(
   const policy =
     allowed === undefined || allowed.has(name) ? environment.policies.get(name) : undefined;
   if (policy === undefined) {
-    throw new RpcError("UNKNOWN_POLICY", "No policy of that name is configured for the tenant", {
-      metadata: { field: "policy" },
-    });
+    throw new RpcError(
+      "UNKNOWN_POLICY",
+      "The requested policy does not exist or is not allowed for this tenant; check the name " +
+        "against the authority's configuration",
+      {
+        metadata: { field: "policy" },
+      },
+    );
   }
   return policy;
 }
@@ -98,10 +103,14 @@ export function policyFor(
 export function refuseWhileStopped({ incidents }: SessionEnvironment): void {
   const stoppedForMs = incidents.creationStoppedForMs;
   if (stoppedForMs > 0) {
-    throw new RpcError("OVERLOADED", "No session is created: an operator has stopped it", {
-      metadata: { incident: "stop_creating" },
-      retryAfterMs: Math.min(Math.ceil(stoppedForMs), INCIDENT_RETRY_MS_MAX),
-    });
+    throw new RpcError(
+      "OVERLOADED",
+      "An operator has paused session creation (incident mode); retry later",
+      {
+        metadata: { incident: "stop_creating" },
+        retryAfterMs: Math.min(Math.ceil(stoppedForMs), INCIDENT_RETRY_MS_MAX),
+      },
+    );
   }
 }
 

@@ -63,11 +63,17 @@ function refuseWeakAuthentication(
   };
   switch (evaluateRequirements(required, dateFacts(statedFacts(asked, nowMs), nowMs), nowMs)) {
     case "insufficient-aal":
-      throw invalidField("aal", `at least ${minAal} under this policy`);
+      throw invalidField(
+        "aal",
+        `at least ${minAal} under this policy`,
+        `it is ${asked.aal}; have the user authenticate with a stronger method`,
+      );
     case "authentication-too-old":
       throw invalidField(
         "authenticated_at",
         `at most ${maxAuthAgeMs / 1000} s ago under this policy`,
+        `it is ${asked.authenticatedAt === undefined ? "unset" : "older"}; ` +
+          "have the user authenticate again",
       );
     case undefined:
   }

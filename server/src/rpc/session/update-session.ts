@@ -10,7 +10,12 @@ import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { refuseDeniedNames } from "../rules/attribute-names.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { ATTRIBUTES_BOUND, attributesFit, UPDATE_RULES } from "../rules/session-rules.js";
+import {
+  ATTRIBUTES_BOUND,
+  attributesFinding,
+  attributesFit,
+  UPDATE_RULES,
+} from "../rules/session-rules.js";
 import { RpcError } from "../wire/status.js";
 import { sessionNotFound } from "./get-session.js";
 import {
@@ -81,9 +86,14 @@ async function change(
 
 /** The refusal of a change that others kept overtaking, or that was decided on an old version. */
 export function versionConflict(version: number): RpcError {
-  return new RpcError("VERSION_CONFLICT", "The session is at another version", {
-    metadata: { version: String(version) },
-  });
+  return new RpcError(
+    "VERSION_CONFLICT",
+    `The session was changed by another request and is now at version ${version}; read it ` +
+      "again and retry",
+    {
+      metadata: { version: String(version) },
+    },
+  );
 }
 
 function toCommand(
@@ -121,7 +131,11 @@ function changedFacts(request: UpdateSessionRequest, stored: Buffer): Buffer | u
   for (const key of request.remove) facts.attributes.delete(key);
   for (const [key, value] of request.set) facts.attributes.set(key, value);
   if (!attributesFit(facts.attributes)) {
-    throw invalidField("set", `such that the session has ${ATTRIBUTES_BOUND}`);
+    throw invalidField(
+      "set",
+      `small enough to keep the session ${ATTRIBUTES_BOUND}`,
+      `the session would have ${attributesFinding(facts.attributes)}`,
+    );
   }
   const after = encodeFacts(facts);
   return after.equals(before) ? undefined : after;
@@ -149,8 +163,12 @@ function respond(
     case "not-found":
       throw sessionNotFound(request.sessionId);
     case "not-live":
-      throw new RpcError("SESSION_NOT_LIVE", "The session has ended", {
-        metadata: { session_id: request.sessionId },
-      });
+      throw new RpcError(
+        "SESSION_NOT_LIVE",
+        "Cannot update a revoked or expired session; do not retry",
+        {
+          metadata: { session_id: request.sessionId },
+        },
+      );
   }
 }

@@ -165,6 +165,6 @@ function requirePartition(
   sessionId: string,
 ): void {
   if (revision !== undefined && revision.partition !== partitionOf(sessionId)) {
-    throw invalidField(`${field}.partition`, "the partition of the session id");
+    throw invalidField(`${field}.partition`, "equal to the session's partition");
   }
 }

@@ -105,7 +105,12 @@ export class NotStartedError extends RpcError {
   override readonly code: GrpcCode;
 
   constructor(cancelled: boolean) {
-    super("NOT_STARTED", cancelled ? "The call was cancelled" : "The deadline had passed");
+    super(
+      "NOT_STARTED",
+      cancelled
+        ? "The call was cancelled before it was processed; nothing was applied"
+        : "The deadline passed before the call was processed; it is safe to retry",
+    );
     this.code = cancelled ? GrpcCode.CANCELLED : GrpcCode.DEADLINE_EXCEEDED;
   }
 }
@@ -115,9 +120,15 @@ export function toRpcError(error: unknown): RpcError {
   if (error instanceof RpcError) {
     return error;
   }
-  return (
-    fromStore(error) ??
-    new RpcError("INTERNAL", "The authority failed to answer; its log has the cause")
+  return fromStore(error) ?? internalError();
+}
+
+/** Creates the error for an unexpected failure. Its message reveals nothing about the cause. */
+export function internalError(): RpcError {
+  return new RpcError(
+    "INTERNAL",
+    "Internal error; the call may or may not have been applied. To find the cause, search " +
+      "the authority's log for the log_id in the error details",
   );
 }
 
@@ -128,37 +139,52 @@ function fromStore(error: unknown): RpcError | undefined {
   if (error instanceof KeyUnavailableError) {
     return new RpcError(
       "KEY_UNAVAILABLE",
-      "No key of this replica opens the session's attributes",
+      "This authority instance has no key that decrypts the session's attributes; retry on " +
+        "another instance or add the key to encryption.keys",
       {
         metadata: { session_id: error.sessionId, key_id: error.keyId },
       },
     );
   }
   if (error instanceof StoreFullError) {
-    return new RpcError("STORE_FULL", "The session store has no room for a new session");
+    return new RpcError(
+      "STORE_FULL",
+      "The session store is full; nothing was applied. Retry after sessions expire or " +
+        "capacity is added",
+    );
   }
   if (error instanceof StoreBehindError) {
-    return new RpcError("BEHIND", "This replica has not seen min_revision yet");
+    return new RpcError(
+      "BEHIND",
+      "This authority instance has not caught up with min_revision yet; retry, preferably on " +
+        "another instance",
+    );
   }
   if (error instanceof UnsupportedSchemaError) {
     return new RpcError(
       "UNSUPPORTED_SCHEMA",
-      "The session store was written by a newer server than this one",
+      "The session store holds data from a newer Coatcheck version; upgrade this authority " +
+        "instance or retry on another",
     );
   }
   return undefined;
 }
 
 function storeUnavailable(): RpcError {
-  return new RpcError("STORE_UNAVAILABLE", "The session store cannot be reached", {
-    retryAfterMs: STORE_RETRY_MS,
-  });
+  return new RpcError(
+    "STORE_UNAVAILABLE",
+    "The session store is unavailable; nothing was applied, so the call is safe to retry",
+    {
+      retryAfterMs: STORE_RETRY_MS,
+    },
+  );
 }
 
 function storeOutcomeUnknown(): RpcError {
   return new RpcError(
     "STORE_OUTCOME_UNKNOWN",
-    "The session store did not answer; whether the call was applied is unknown",
+    "The session store did not confirm the call, so it may or may not have been applied; " +
+      "retry it, with the same request_id if it has one",
     { retryAfterMs: STORE_RETRY_MS },
   );
 }

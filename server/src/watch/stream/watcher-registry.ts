@@ -65,13 +65,16 @@ export class WatcherRegistry {
   /** Throws if a new stream may not open. */
   admit(): void {
     if (this.#isDraining) {
-      throw new WatchDrainingError("Cannot open a watch: the replica is shutting down");
+      throw new WatchDrainingError(
+        "Cannot open a watch stream: the authority instance is shutting down; retry on another",
+      );
     }
     const { watchersMax } = this.#environment.options;
     if (this.#watchers.size >= watchersMax) {
       this.counters.refused += 1;
       throw new TooManyWatchersError(
-        `Cannot open a watch: the replica holds ${watchersMax}, as many as it may`,
+        "Too many watch streams on this authority instance: watchers_max allows " +
+          `${watchersMax}; retry on another instance`,
       );
     }
   }

@@ -123,7 +123,10 @@ export class Watcher {
     try {
       const heads = await hub.headsAfterNow(options.maxStalenessMs / 6);
       if (heads.size === 0) {
-        throw new StoreUnavailableError("Cannot open a watch: no partition answers", "no");
+        throw new StoreUnavailableError(
+          "Cannot open a watch stream: no partition could be read in time",
+          "no",
+        );
       }
       const rings = [...heads.keys()].map(
         (partition) => [partition, hub.tails[partition]?.ring] as const,

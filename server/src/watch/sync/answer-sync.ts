@@ -71,7 +71,10 @@ export async function answerSync(
     { clock, timeoutMs: maxStalenessMs / 6 },
   );
   if (answers.size === 0) {
-    throw new StoreUnavailableError("Cannot answer a sync: no partition answers", "no");
+    throw new StoreUnavailableError(
+      "Cannot serve the Sync: no partition could be read in time",
+      "no",
+    );
   }
   // In the order of partitions and not of arrival: an answer should read the same each time.
   const inOrder = hub.tails.map((_, index) => answers.get(index));

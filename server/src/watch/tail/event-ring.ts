@@ -56,7 +56,9 @@ export class EventRing {
   append(entry: RingEntry): void {
     if (!this.continues(entry.revision)) {
       throw new Error(
-        `Cannot append sequence ${entry.revision.sequence} to the ring of partition ${this.#head.partition}: its head is ${this.#head.sequence}`,
+        `Cannot append event ${entry.revision.sequence} to the ring buffer of partition ` +
+          `${this.#head.partition}: expected event ${this.#head.sequence + 1} of generation ` +
+          `${this.#head.generation}`,
       );
     }
     this.#slots[entry.revision.sequence % this.#slots.length] = entry;

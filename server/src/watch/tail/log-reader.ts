@@ -66,7 +66,8 @@ export class LogReader {
     const own = [...this.#reads.values()].filter((read) => read.caller === caller).length;
     if (own >= READS_MAX - size) {
       throw new StoreUnavailableError(
-        `Cannot read the log of partition ${this.#partition}: ${size} reads are under way, ${own} for this caller`,
+        `Cannot read the log of partition ${this.#partition}: too many concurrent reads ` +
+          `(${size} of at most ${READS_MAX}, ${own} of them for this caller)`,
         "no",
       );
     }
@@ -92,7 +93,7 @@ export class LogReader {
     const isStuck = verdict === "continue" && compareRevisions(through, cursor) <= 0;
     if (verdict === "behind" || isStuck) {
       throw new StoreBehindError(
-        `Cannot read partition ${this.#partition}: the log is behind the position`,
+        `Cannot read partition ${this.#partition}: its log has not reached the requested position`,
       );
     }
     const entries = result.events.map((event) => this.#environment.toEntry(event));

@@ -171,7 +171,8 @@ export class PartitionTail {
   #ingest(result: PullResult): PullUpdate {
     if (result.verdict === "behind") {
       throw new StoreBehindError(
-        `Cannot follow partition ${this.partition}: the log is behind what was read before`,
+        `Cannot follow partition ${this.partition}: its log now ends before a revision that ` +
+          "was already read",
       );
     }
     const before = this.#ring?.head;

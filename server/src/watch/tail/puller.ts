@@ -65,7 +65,7 @@ export class Puller {
   headAfterNow(): Promise<Revision> {
     const pull = answeringPull(this.#queue);
     if (pull === undefined) {
-      return Promise.reject(this.#unavailable("the replica is shutting down"));
+      return Promise.reject(this.#unavailable("the authority instance is shutting down"));
     }
     const waiter = this.#waiters.get(pull) ?? createWaiter();
     this.#waiters.set(pull, waiter);
@@ -80,7 +80,7 @@ export class Puller {
       pull !== undefined &&
       isSilent(this.#queue, silentMs, this.#environment.clock.monotonicMs())
     ) {
-      this.#onFailure(pull, this.#unavailable(`no answer within ${silentMs} ms`));
+      this.#onFailure(pull, this.#unavailable(`the store did not respond within ${silentMs} ms`));
     }
   }
 
@@ -88,7 +88,7 @@ export class Puller {
   stop(): void {
     this.#move({ kind: "stop" });
     for (const pull of this.#waiters.keys()) {
-      this.#takeWaiter(pull)?.reject(this.#unavailable("the replica is shutting down"));
+      this.#takeWaiter(pull)?.reject(this.#unavailable("the authority instance is shutting down"));
     }
   }
 

@@ -56,14 +56,15 @@ describe("refuseExposure", () => {
     },
   );
 
-  it("says what is missing", () => {
+  it("names the missing protection in the error", () => {
     const bare = { storeKind: "redis", hasCallers: true, dangerousPlaintext: false } as const;
 
     expect(refusal("0.0.0.0", { ...bare, hasTls: false })).toBe(
-      "Cannot listen on 0.0.0.0: without TLS only loopback is served",
+      "Cannot listen on 0.0.0.0: without TLS, only loopback addresses are allowed. " +
+        "Configure a certificate and key, or listen on 127.0.0.1",
     );
     expect(refusal("0.0.0.0", { ...bare, hasTls: true, hasCallers: false })).toContain(
-      "without a callers configuration",
+      "without configured callers",
     );
     expect(refusal("0.0.0.0", { ...bare, hasTls: true, storeKind: "memory" })).toContain(
       "the memory store",

@@ -223,6 +223,7 @@ describe("a caller with too many calls in flight", () => {
 
     expect(told).toMatchObject({
       reason: "RATE_LIMITED",
+      message: expect.stringContaining("their total weight has reached 3,") as string,
       details: { metadata: { limit: "calls_per_caller_max", bound: "3" } },
     });
     expect(told?.details.retryAfterMs).toBeGreaterThan(0);

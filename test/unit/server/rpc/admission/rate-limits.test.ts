@@ -59,7 +59,7 @@ describe("creations", () => {
     expect(await countAdmitted(1, () => rates.admitCreate({ ...attempt, ...other }))).toBe(1);
   });
 
-  it("are refused with RATE_LIMITED, the limit's name and what is left of the window", async () => {
+  it("are rejected with RATE_LIMITED, naming the limit and the time until the window ends", async () => {
     const rates = make({ createsPerSubjectMax: 1 });
     await rates.admitCreate(attempt);
 
@@ -67,6 +67,8 @@ describe("creations", () => {
 
     expect(told).toMatchObject({
       reason: "RATE_LIMITED",
+      message:
+        "Too many new sessions for this subject: creates_per_subject_max allows 1 per 3600 s; retry later",
       details: { metadata: { limit: "creates_per_subject_max", bound: "1" } },
     });
     expect(told?.details.retryAfterMs).toBeGreaterThan(0);
@@ -196,6 +198,7 @@ describe("held streams", () => {
 
     await expect(streams.hold("a", serve)).rejects.toMatchObject({
       reason: "TOO_MANY_WATCHERS",
+      message: expect.stringContaining("streams_per_peer_max allows 2; close one") as string,
       details: { metadata: { limit: "streams_per_peer_max", bound: "2" } },
     });
     ends[0]?.();

@@ -4,7 +4,9 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { ManualClock } from "../../../../../fixtures/manual-clock.js";
 import { CollectedLog } from "../../../../support/collected-log.js";
 
-describe("readiness in the log", () => {
+const READY = "info ready: health checks now return SERVING";
+
+describe("readiness logging", () => {
   let clock: ManualClock;
   let log: CollectedLog;
   let agesMs: readonly number[];
@@ -24,15 +26,15 @@ describe("readiness in the log", () => {
   });
 
   function told(): readonly string[] {
-    return log.entries.map(({ level, message }) => `${level} ${message.split(":")[0] ?? ""}`);
+    return log.entries.map(({ level, message }) => `${level} ${message}`);
   }
 
-  it("is not told before the first look of a replica that starts", () => {
+  it("logs nothing until the health checks have started", () => {
     expect(told()).toEqual([]);
     expect(health.isReady).toBe(true);
   });
 
-  it("is told once for each change, with the partitions that are late and for how long", () => {
+  it("logs each change once, with the number of unusable partitions and the duration", () => {
     health.start();
     clock.advance(2_000);
     agesMs = [0, 1_000];
@@ -40,19 +42,24 @@ describe("readiness in the log", () => {
     agesMs = [0, 999];
     clock.advance(250);
 
-    expect(told()).toEqual(["info ready", "warn not ready, health says NOT_SERVING", "info ready"]);
+    expect(told()).toEqual([
+      READY,
+      "warn not ready: some partitions of the store were unusable for the last 1000 ms, " +
+        "so health checks return NOT_SERVING; check Redis",
+      READY,
+    ]);
     expect(log.entries[1]?.fields).toEqual({ partitions: 1, forMs: 0 });
     expect(log.entries[2]?.fields).toEqual({ afterMs: 21_000 });
   });
 
-  it("says nothing of a drain, which has a line of its own", () => {
+  it("does not log a drain, which is logged elsewhere", () => {
     health.start();
     health.drain();
 
-    expect(told()).toEqual(["info ready"]);
+    expect(told()).toEqual([READY]);
   });
 
-  it("tells nothing late once the drain has begun", () => {
+  it("discards delayed log lines once the drain has begun", () => {
     health.start();
     for (let change = 0; change < 5; change += 1) {
       agesMs = change % 2 === 0 ? [1_000] : [0];

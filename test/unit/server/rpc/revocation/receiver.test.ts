@@ -104,7 +104,9 @@ describe("parseReceiver", () => {
   it("refuses a partition that is named twice", () => {
     const revision = { partition: 3, generation: 1n, sequence: 1n };
 
-    expect(refusal({ position: [revision, revision] }).message).toContain("named once");
+    expect(refusal({ position: [revision, revision] }).message).toContain(
+      "different in each entry",
+    );
   });
 
   it.each([

@@ -92,7 +92,7 @@ const SUBJECTS: readonly Subject[] = [
 ];
 
 describe.each(SUBJECTS)("the rules of $name", ({ table, valid }) => {
-  it("accept a message that breaks none", () => {
+  it("accept a valid message", () => {
     expect(brokenField(table, valid)).toBeUndefined();
   });
 
@@ -101,21 +101,24 @@ describe.each(SUBJECTS)("the rules of $name", ({ table, valid }) => {
   );
 
   // S-43: made from the table, so that no field can be forgotten.
-  it.each(limited)("hold $field at its bounds and one beyond", ({ field, limit }) => {
-    const values = {
-      bytes: (size: number) => "x".repeat(size),
-      items: (size: number) => Array.from({ length: size }, () => "x"),
-      value: (size: number) => size,
-    };
-    function at(size: number) {
-      return brokenField(table, withField(valid, field, values[limit.kind](size)));
-    }
+  it.each(limited)(
+    "accept $field at its limits and reject it just beyond them",
+    ({ field, limit }) => {
+      const values = {
+        bytes: (size: number) => "x".repeat(size),
+        items: (size: number) => Array.from({ length: size }, () => "x"),
+        value: (size: number) => size,
+      };
+      function at(size: number) {
+        return brokenField(table, withField(valid, field, values[limit.kind](size)));
+      }
 
-    expect(at(limit.max + 1)).toBe(field);
-    expect(at(limit.max)).not.toBe(field);
-    expect(at(limit.min)).not.toBe(field);
-    if (limit.min > 0) expect(at(limit.min - 1)).toBe(field);
-  });
+      expect(at(limit.max + 1)).toBe(field);
+      expect(at(limit.max)).not.toBe(field);
+      expect(at(limit.min)).not.toBe(field);
+      if (limit.min > 0) expect(at(limit.min - 1)).toBe(field);
+    },
+  );
 
   const texts = limited.filter(
     ({ field, limit }) => limit.kind === "bytes" && limit.max % 2 === 0 && field !== "request_id",
@@ -128,21 +131,73 @@ describe.each(SUBJECTS)("the rules of $name", ({ table, valid }) => {
     expect(brokenField(table, withField(valid, field, `${half}é`))).toBe(field);
   });
 
-  it("name field and bound of what they refuse, and never the value", () => {
+  it("report the field, limit and size of an oversized value, but never the value", () => {
     for (const { field, limit } of limited) {
       if (limit.kind !== "bytes") continue;
       const canary = "canary".repeat(limit.max);
-      expect(() => {
-        enforceRules(table as RuleTable<object>, withField(valid, field, canary));
-      }).toThrow(expect.not.stringContaining("canary") as Error);
+      const message = errorOf(table, withField(valid, field, canary));
+
+      expect(message).toMatch(new RegExp(`^Cannot accept ${field}: it must be .*\\b${limit.max} `));
+      expect(message).toContain(`, but it has ${canary.length} bytes; send a shorter value`);
+      expect(message).not.toContain("canary");
     }
+  });
+});
+
+describe("the error for an invalid field", () => {
+  const attributes = new Map([["cart", "v".repeat(8189)]]);
+
+  it.each<[Partial<CreateSessionRequest>, string]>([
+    [
+      { tenantId: "" },
+      "tenant_id: it must be 1 to 128 bytes of UTF-8 without control characters, but it is empty; set a value",
+    ],
+    [{ subject: "a\nb" }, "but it contains control characters or invalid UTF-8; remove them"],
+    [
+      { requestId: "é" },
+      "printable ASCII characters, but it contains other characters; remove them",
+    ],
+    [{ aal: 4 }, "aal: it must be from 0 to 3, but it is 4; correct the request before retrying"],
+    [
+      { amr: Array.from({ length: 17 }, () => "pwd") },
+      "at most 16 items, but it has 17; send fewer",
+    ],
+    [{ amr: ["a b"] }, "from [A-Za-z0-9_.:-]; correct the request before retrying"],
+    [{ retrySecret: Buffer.alloc(1) }, "empty or exactly 32 bytes, but it has 1 byte; correct"],
+    [
+      { attributes },
+      "8192 bytes of keys and values in total, but it has 1 attribute and 8193 bytes",
+    ],
+    [{ attributes: new Map([["k".repeat(129), ""]]) }, "but one key has 129 bytes; rename"],
+  ])("reports what was found and what to do (%#)", (fields, expected) => {
+    expect(errorOf(timed.create, createRequest(fields))).toContain(expected);
+  });
+
+  it("identifies a list entry by its index and size", () => {
+    const request = UpdateSessionRequest.create({
+      sessionId: SESSION_ID,
+      remove: ["a", "é".repeat(65)],
+    });
+
+    expect(errorOf(UPDATE_RULES, request)).toBe(
+      "Cannot accept remove: it must be a list of keys of 1 to 128 bytes each, " +
+        "but the entry at index 1 has 130 bytes; correct or remove it",
+    );
+  });
+
+  it("lists the valid values of an enum", () => {
+    const request = { ...revokeRequest(), propagation: 4 as RevokeSessionRequest["propagation"] };
+
+    expect(errorOf(REVOKE_RULES, request)).toContain(
+      "one of UNSPECIFIED, COMMITTED, REPLICATED, EVERYWHERE, but it is the number 4",
+    );
   });
 });
 
 describe("identifiers", () => {
   const fields = ["tenant_id", "subject", "client_id", "origin", "actor", "device.id", "policy"];
 
-  it.each(fields)("%s takes no control character (S-45, INC-05)", (field) => {
+  it.each(fields)("%s rejects control characters (S-45, INC-05)", (field) => {
     const table = timed.create as RuleTable<never>;
     for (const bad of ["a\nb", "a\u0000b", "\u001b[31m", "a\u0085b", "a\ufffdb"]) {
       expect(brokenField(table, withField(createRequest(), field, bad))).toBe(field);
@@ -165,7 +220,7 @@ describe("request ids", () => {
 });
 
 describe("enums", () => {
-  it("refuse a number that the contract does not know (S-43)", () => {
+  it("reject a number that the .proto file does not define (S-43)", () => {
     function at(fields: Partial<RevokeSessionRequest>) {
       return brokenRule(REVOKE_RULES, { ...revokeRequest(), ...fields })?.field;
     }
@@ -177,7 +232,7 @@ describe("enums", () => {
     expect(at({ reason: RevocationReason.REPLACED })).toBeUndefined();
   });
 
-  it("need a rotation trigger: read as PERIODIC it would switch the fixation defence off", () => {
+  it("require a rotation trigger, because defaulting to PERIODIC would allow session fixation", () => {
     expect(brokenRule(timed.rotate, rotateRequest({ trigger: 0 }))?.field).toBe("trigger");
   });
 });
@@ -187,7 +242,7 @@ describe("instants and durations", () => {
     return brokenRule(timed.create, createRequest({ authenticatedAt: { seconds, nanos } }))?.field;
   }
 
-  it("allow authenticated_at no further ahead than clocks are skewed", () => {
+  it("accept a future authenticated_at only within the allowed clock skew", () => {
     const latest = BigInt((NOW_MS + CLOCK_SKEW_MS) / 1000);
 
     expect(createdAt(latest)).toBeUndefined();
@@ -198,7 +253,7 @@ describe("instants and durations", () => {
     expect(createdAt(2n ** 63n - 1n)).toBe("authenticated_at");
   });
 
-  it("allow no negative and no endless duration", () => {
+  it("reject a duration that is negative or above the protobuf maximum", () => {
     function at(seconds: bigint, nanos = 0) {
       return brokenRule(TOUCH_ITEM_RULES, { ...touchItem(), idleFor: { seconds, nanos } })?.field;
     }
@@ -217,7 +272,7 @@ describe("secrets and digests", () => {
     expect(brokenRule(timed.create, request)?.field).toBe("retry_secret");
   });
 
-  it.each([0, 32])("a retry_secret of %d bytes is taken", (size) => {
+  it.each([0, 32])("a retry_secret of %d bytes is accepted", (size) => {
     expect(
       brokenRule(timed.create, createRequest({ retrySecret: Buffer.alloc(size) })),
     ).toBeUndefined();
@@ -250,7 +305,7 @@ describe("authentication methods", () => {
     expect(brokenRule(timed.create, createRequest({ amr: [method] }))?.field).toBe("amr");
   });
 
-  it("take the names of RFC 8176 and URNs", () => {
+  it("accept RFC 8176 names and URNs", () => {
     expect(
       brokenRule(timed.create, createRequest({ amr: ["pwd", "urn:x.y-z_1"] })),
     ).toBeUndefined();
@@ -320,6 +375,15 @@ function touchItem(): TouchSessionsRequest_Item {
     sessionId: SESSION_ID,
     tokenSha256: Buffer.alloc(32),
   });
+}
+
+function errorOf(table: RuleTable<never>, message: object): string {
+  try {
+    enforceRules(table as RuleTable<object>, message);
+  } catch (error) {
+    return (error as Error).message;
+  }
+  throw new Error("The message violates no rule");
 }
 
 function brokenField(table: RuleTable<never>, message: object): string | undefined {

@@ -113,7 +113,7 @@ describe("Watcher", () => {
       },
       new ScriptedSink(),
     );
-    const expectation = expect(refusal).rejects.toThrow("no partition answers");
+    const expectation = expect(refusal).rejects.toThrow("no partition could be read in time");
 
     await bench.pass(500);
 

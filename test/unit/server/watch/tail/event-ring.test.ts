@@ -52,7 +52,7 @@ describe("EventRing", () => {
 
     expect(() => {
       ring.append(entry(14));
-    }).toThrow("Cannot append sequence 14 to the ring of partition 3: its head is 12");
+    }).toThrow("Cannot append event 14 to the ring buffer of partition 3: expected event 13");
     expect(() => {
       ring.append(entry(13, 8));
     }).toThrow("Cannot append");
