@@ -43,89 +43,165 @@ import type { TenantScope } from "./validating/validation-input.js";
 import type { Validation } from "./validating/validation.js";
 
 /**
- * A client for the sessions of one tenant, or of several. With several, a call that does not say
- * which is an `InvalidArgumentError`.
+ * A client of the Coatcheck authority. It validates tokens from a local cache when possible, and
+ * creates, changes and revokes sessions. Create one per process with {@link createSessionClient}.
+ * It connects on first use and keeps the process alive until you call `close()`.
  *
- * It connects when it is first used. The methods that return a promise never
- * throw before they return it. Those that change or read sessions reject with a
- * `SessionAuthorityError` and nothing else, except for arguments that no program
- * should pass: those are an `InvalidArgumentError`, which names the option and never
- * shows a value.
+ * A client that serves several tenants needs to know the tenant of each call: use `tenant(id)`, or
+ * the `tenantId` option of a validation.
+ *
+ * Methods that return a promise never throw synchronously. Methods that read or change sessions
+ * reject with a {@link SessionAuthorityError} if the call fails. An unknown or invalid option
+ * causes an {@link InvalidArgumentError} before anything is sent.
+ *
+ * To fake a client in tests, type the fake as `Pick<SessionClient, …>`, because later releases add
+ * methods.
  */
 export interface SessionClient extends AsyncDisposable {
   /**
-   * Validates a token: from memory if that keeps the promise, otherwise by asking
-   * the authority. Every failure is an answer, of kind `unavailable`. Without a
-   * token (undefined, null or empty) the answer is `no-token`; what cannot be a token,
-   * whatever it is, is `malformed`. Then the authority is not asked.
+   * Validates a token. The result comes from the cache if the cached entry is within the staleness
+   * bound, and from the authority otherwise.
+   *
+   * You can pass untrusted input as the token. `undefined`, `null` and `""` give the outcome
+   * `no-token`, and any other value that is not a token gives `malformed`, both without a network
+   * call. If the token cannot be checked, the result has the kind `unavailable`. The promise
+   * rejects only with an {@link InvalidArgumentError}, for an invalid option.
    */
   validate(token: TokenLike | null | undefined, options?: ValidateOptions): Promise<Validation>;
-  /** Validates a token of whichever tenant of this client: `session.tenantId` says whose it is. */
+  /**
+   * Validates a token that may belong to any of this client's tenants. Read `session.tenantId` in
+   * the result to find out which. Otherwise it behaves like `validate`.
+   */
   validateAnyTenant(
     token: TokenLike | null | undefined,
     options?: Omit<ValidateOptions, "tenantId">,
   ): Promise<Validation>;
-  /** Validates from memory, at once; `undefined` if the authority has to be asked. */
+  /**
+   * Validates a token synchronously, using only the cache. Returns `undefined` on a cache miss;
+   * call `validate` then. Throws an {@link InvalidArgumentError} for an invalid option.
+   */
   peek(token: TokenLike | null | undefined, options?: ValidateOptions): Validation | undefined;
-  /** Creates a session. A lost call is repeated with the same request id and secret. */
+  /**
+   * Creates a session and returns it with its token. Without a `subject` key, the session is
+   * anonymous. The SDK's own retries are idempotent, so they never create a second session.
+   * Requires the `issuer` role.
+   */
   create(options?: CreateOptions): Promise<CreatedSession>;
-  /** Reads a session of the tenant, live or ended, from the authority. */
+  /**
+   * Reads a live or ended session from the authority, bypassing the cache. Rejects with
+   * `session-not-found` if the session does not exist or belongs to another tenant or subject.
+   */
   get(sessionId: string, options?: GetOptions): Promise<Session>;
-  /** Reads the attributes before the last updates, newest first, where the policy keeps them. */
+  /**
+   * Reads earlier versions of a session's attributes, newest first. The array is empty unless the
+   * session's policy sets `history_versions`.
+   */
   history(sessionId: string, options?: GetOptions): Promise<readonly AttributeVersion[]>;
-  /** Lists a subject's live sessions, oldest first, from the authority. */
+  /** Returns one page of a subject's live sessions, oldest first. It always calls the authority. */
   list(subject: string, options?: ListOptions): Promise<SessionPage>;
-  /** Changes the attributes of a live session of the tenant. */
+  /**
+   * Sets or removes attributes of a live session, and leaves its other attributes unchanged.
+   * Rejects with `session-not-live` if the session has ended. Requires the `issuer` role.
+   */
   update(sessionId: string, options: UpdateOptions): Promise<UpdatedSession>;
-  /** Replaces a token. If it may not be replaced, that is an answer and no error. */
+  /**
+   * Replaces a session's token with a new one. With `bindSubject`, it logs an anonymous session in.
+   * If the token is not valid, the promise resolves with the kind `invalid` instead of rejecting.
+   * Requires the `issuer` role.
+   */
   rotate(token: TokenLike, options: RotateOptions): Promise<Rotation>;
-  /** Continues a session that ended by idleness as a new one, once. A refusal is an answer. */
+  /**
+   * Exchanges a recovery token for a new session that continues one that expired through
+   * inactivity. A session can be recovered once. If the recovery token is not valid, the promise
+   * resolves with the kind `invalid` instead of rejecting. Requires the `issuer` role.
+   */
   recover(recoveryToken: TokenLike, options?: RecoverOptions): Promise<Recovery>;
-  /** Exchanges the old id of an imported session for its first token. A refusal is an answer. */
+  /**
+   * Returns the first Coatcheck token of an imported session. `foreignId` is the id that the
+   * session had in the store it was imported from. If the id cannot be exchanged, the promise
+   * resolves with the kind `invalid` instead of rejecting. Requires the `issuer` role.
+   */
   exchange(foreignId: string, options?: RequestOptions): Promise<Exchange>;
-  /** Passes on a logout in the store that sessions are imported from, by the old id. */
+  /**
+   * Revokes an imported session by the id that it had in the store it was imported from. Call it
+   * when a user logs out of that store during a migration.
+   */
   revokeImported(foreignId: string, options?: RequestOptions): Promise<Pick<Revocation, "found">>;
-  /** Ends one session of the tenant. When it resolves, this client no longer accepts it. */
+  /**
+   * Revokes one session. This client rejects the session as soon as the promise resolves, and other
+   * clients do within the staleness bound. If there is no such session, `found` in the result is
+   * `false`. Requires the `revoker` role.
+   */
   revoke(target: RevokeTarget, options?: RevokeOptions): Promise<Revocation>;
-  /** Ends a subject's sessions: all, all but one, or those of one device. */
+  /**
+   * Revokes a subject's sessions in the tenant: all of them, all but one (`exceptSessionId`), or
+   * those of one device (`deviceId`). The subject can log in again immediately. Requires the
+   * `revoker` role.
+   */
   revokeSubject(subject: string, options?: RevokeSubjectOptions): Promise<SubjectRevocation>;
-  /** Ends the sessions of the tenant: all, or those of one client or before an instant. */
+  /**
+   * Revokes all sessions of the tenant, or only those that match `clientId` and `createdBeforeMs`.
+   * Requires the `admin` role.
+   */
   revokeTenant(options?: RevokeTenantOptions): Promise<TenantRevocation>;
-  /** Follows a session for as long as a connection lives. */
+  /**
+   * Watches a session on behalf of a long-lived connection, such as a WebSocket. The returned
+   * signal aborts when the session ends. Call `close()` on the result when the connection closes.
+   *
+   * Following does not extend the idle deadline. A client can follow up to 100,000 connections;
+   * beyond that, the signal is already aborted with `too-many-calls`.
+   */
   follow(token: TokenLike | null | undefined): Follow;
   /**
-   * Resolves once memory may be trusted. Nobody has to wait: until then the authority is asked.
-   * Rejects where the cause does not heal by itself: a caller who is not known or not allowed, a
-   * certificate that is refused, an address that is none.
+   * Opens the connections and resolves once the cache can be used, or once the authority reports
+   * that caching is turned off. Waiting is optional: until then, validations go to the authority.
+   *
+   * Rejects with a {@link SessionAuthorityError} after three consecutive Syncs fail for a cause
+   * that needs intervention, such as an unknown or unauthorized caller, a rejected certificate or
+   * an invalid address. It also rejects if the client is closed or `signal` aborts. For any other
+   * failure it keeps waiting.
    */
   ready(options?: ReadyOptions): Promise<void>;
-  /** Calls `listener` with each revocation this client learns of. Returns the function to stop that. */
+  /**
+   * Calls `listener` for each revocation event that this client receives or causes. Events can be
+   * missed if the client cannot resume the revocation log. An error that the listener throws is
+   * logged and ignored. Returns a function that unsubscribes.
+   */
   onRevoked(listener: (event: RevocationEvent) => void): () => void;
   /**
-   * Calls `listener` once when a session ends that this client has found valid: it was revoked,
-   * replaced, or has expired beyond recovery. Returns the function to stop that.
+   * Calls `listener` once when a session that this client found valid is revoked, is replaced, or
+   * expires and can no longer be recovered. Notifications have no time bound, so use this for
+   * cleanup and use `follow` for access control. Returns a function that unsubscribes.
    */
   onEnded(listener: (ended: EndedSession) => void): () => void;
   /**
-   * Returns the calls for one tenant. It opens nothing, so it may be called for each request.
-   * Throws `InvalidArgumentError` for a tenant that this client was not made for.
+   * Returns this client's methods, restricted to one tenant. It opens no connection, so you can
+   * call it for each request. Throws an {@link InvalidArgumentError} if this client does not serve
+   * the tenant.
    */
   tenant(tenantId: string): TenantSessions;
-  /** Returns the state and counters of this client. */
+  /** Returns a snapshot of this client's state and counters. */
   status(): ClientStatus;
-  /** Reports the last uses, ends the stream and forgets everything. Calling it again does nothing. */
+  /**
+   * Reports pending session activity, closes the connections and clears the cache. Afterwards,
+   * validations return `unavailable` and calls that read or change sessions reject, both with the
+   * reason `closed`. It is safe to call more than once.
+   */
   close(): Promise<void>;
 }
 
-/** The calls of a client for one of its tenants. Listeners hear of that tenant alone. */
+/**
+ * The methods of a {@link SessionClient} for one of its tenants, as returned by `tenant(id)`.
+ * Listeners receive only the events that concern that tenant.
+ */
 export type TenantSessions = Omit<
   SessionClient,
   "tenant" | "validateAnyTenant" | "status" | "close" | typeof Symbol.asyncDispose
 >;
 
 /**
- * Creates a client. It opens nothing before it is used. Throws `InvalidArgumentError` if an
- * option is of the wrong kind or breaks its bound.
+ * Creates a {@link SessionClient}. It opens no connection until it is first used. Throws an
+ * {@link InvalidArgumentError} for an unknown or invalid option.
  */
 export function createSessionClient(options: SessionClientOptions): SessionClient {
   const resolved = resolveOptions(options);

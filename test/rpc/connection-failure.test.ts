@@ -284,7 +284,7 @@ describe("a client with", () => {
     });
   });
 
-  it("a client that starts before its authority logs the failure, then becomes ready and logs the recovery", async () => {
+  it("a correct address, started before its authority, logs the failure and then the recovery", async () => {
     const port = await freePort();
     const { client, lines } = connect(`127.0.0.1:${String(port)}`);
     const ready = client.ready();

@@ -5,54 +5,93 @@ import { InvalidArgumentError } from "../base/invalid-argument.js";
 import { name, within, withMethods } from "../options/kinds.js";
 import { readOptions, type Shape } from "../options/read-options.js";
 
-/** The `typ` of an assertion, so that no other JWT passes for one (RFC 8725, 3.11). */
+/**
+ * The `typ` header of a session assertion. It prevents any other JWT from being accepted as one
+ * (RFC 8725, section 3.11).
+ */
 export const ASSERTION_TYPE = "coatcheck+jwt";
 
-/** The claims of an assertion. Instants are seconds since the Unix epoch. */
+/**
+ * The claims of a session assertion: the short-lived JWT that the edge adds to a request that it
+ * has validated. Times are in seconds since the Unix epoch.
+ */
 export interface AssertionClaims {
+  /** The issuer, as configured in the edge. */
   readonly iss: string;
+  /** The service that the assertion is for. */
   readonly aud: string;
+  /** When the assertion was issued. */
   readonly iat: number;
-  /** It has a fraction: an assertion lives for a few seconds at most. */
+  /** When the assertion expires. It can be fractional, because an assertion lasts only seconds. */
   readonly exp: number;
   /** The session id. */
   readonly sid: string;
-  /** The subject; absent for a visitor's session. */
+  /** The session's subject. It is absent for an anonymous session. */
   readonly sub?: string;
+  /** The tenant that the session belongs to. */
   readonly tenant: string;
+  /** The application that the session was created for, or an empty string. */
   readonly client_id: string;
+  /** The authenticator assurance level, from 0 (not stated) to 3. */
   readonly aal: number;
+  /** The authentication methods that were used (RFC 8176). */
   readonly amr: readonly string[];
+  /** When the user last authenticated, if known. */
   readonly auth_time?: number;
-  /** The party that acts for the subject (RFC 8693, 4.1). */
+  /** The party acting on the subject's behalf, if any (RFC 8693, section 4.1). */
   readonly act?: { readonly sub: string };
-  /** The attributes that the edge's rule names. */
+  /** The session attributes that the edge's rule selects. */
   readonly attributes: Readonly<Record<string, string>>;
 }
 
-/** The options of a verifier. */
+/** The options of {@link createAssertionVerifier}. */
 export interface VerifierOptions {
-  /** The edge's `/.well-known/jwks.json`: over TLS, or on this machine. */
+  /** The URL of the edge's `/.well-known/jwks.json`. It must use https, or http on loopback. */
   readonly jwksUrl: string;
+  /** The expected `iss` claim, as configured in the edge. */
   readonly issuer: string;
-  /** The name of this service, as the edge's rule has it. */
+  /** The expected `aud` claim: this service's name in the edge's rule. */
   readonly audience: string;
-  /** The time for which an expired assertion passes, in ms, to 1,000. It adds to the bound. @default 0 */
+  /**
+   * How long an expired assertion is still accepted, up to 1,000 ms. This time adds to the
+   * staleness bound. Defaults to 0.
+   */
   readonly clockToleranceMs?: number;
-  /** The time for which keys are kept, and so a withdrawn one passes, in ms, to 600,000. @default 30,000 */
+  /**
+   * How long the signing keys are cached, up to 600,000 ms. A withdrawn key is accepted for that
+   * long. Defaults to 30,000.
+   */
   readonly keysMaxAgeMs?: number;
-  /** The source of time, for tests. */
+  /** Replaces the system clock, for tests. */
   readonly clock?: Clock;
 }
 
-/**
- * The verdict on an assertion. `expired` says nothing of the session: the request took too long.
- * `unavailable` is a 503: the keys cannot be fetched, or this machine's clock is behind the edge's.
- */
+/** The result of verifying a session assertion. */
 export type Verification =
-  | { readonly kind: "valid"; readonly claims: AssertionClaims }
-  | { readonly kind: "invalid"; readonly outcome: "no-assertion" | "expired" | "refused" }
-  | { readonly kind: "unavailable"; readonly reason: "keys" | "clock" };
+  | {
+      /** The assertion is valid. */
+      readonly kind: "valid";
+      /** The verified claims. */
+      readonly claims: AssertionClaims;
+    }
+  | {
+      /** The assertion is missing or not valid. */
+      readonly kind: "invalid";
+      /**
+       * `no-assertion` if none was passed, and `refused` if its signature or claims are wrong.
+       * `expired` means that the request took too long to arrive; the session may still be valid.
+       */
+      readonly outcome: "no-assertion" | "expired" | "refused";
+    }
+  | {
+      /** The assertion could not be checked. Respond with 503. */
+      readonly kind: "unavailable";
+      /**
+       * `keys` if the signing keys could not be fetched, and `clock` if this machine's clock is
+       * more than 1 s behind the edge's.
+       */
+      readonly reason: "keys" | "clock";
+    };
 
 const VERIFIER: Shape<VerifierOptions> = {
   jwksUrl: name,
@@ -71,8 +110,8 @@ const SKEW_MAX_MS = 1_000;
 class KeysUnavailableError extends Error {}
 
 /**
- * Makes the function that verifies the header `x-session-assertion`, and never rejects. Throws
- * `InvalidArgumentError` for an option that is missing or breaks its bound.
+ * Returns a function that verifies the value of the `x-session-assertion` header. That function
+ * never rejects. Throws an `InvalidArgumentError` for a missing or invalid option.
  */
 export function createAssertionVerifier(
   given: VerifierOptions,

@@ -13,34 +13,46 @@ declare global {
   // eslint-disable-next-line @typescript-eslint/no-namespace -- Express's own place for additions
   namespace Express {
     interface Request {
-      /** The session of the request, behind the middleware. */
+      /** The request's session. The Coatcheck middleware sets it. */
       coatcheck: RequestSession;
     }
   }
 }
 
-/** The options of the adapter for Express. */
+/** The options of the Express adapter. */
 export interface ExpressOptions extends GateOptions<Request> {
-  /** Answers a refusal, such as with a redirect to the login where its status is 401. @default JSON */
+  /**
+   * Sends the response for a refused request, such as a redirect to the login page on 401. By
+   * default, the adapter sends a JSON body with `code` and `message`.
+   */
   readonly onRefusal?: (refusal: SessionRefusal, request: Request, response: Response) => unknown;
 }
 
-/** A middleware that leaves the types of a route's parameters as they are. */
+/** An Express middleware that preserves the types of a route's parameters. */
 type Middleware = <Params>(
   request: Request<Params>,
   response: Response,
   next: NextFunction,
 ) => void;
 
-/** The middleware that sets `request.coatcheck`. A parser of forms comes before it. */
+/** The Express middleware that sets `request.coatcheck`. Register body parsers before it. */
 export interface ExpressSessions extends Middleware {
-  /** Makes a middleware that lets only users pass whose session meets the rule. */
+  /**
+   * Returns a middleware that refuses requests whose session does not meet the rule. Without a
+   * rule, it requires a logged-in user.
+   */
   require(rule?: Rule): Middleware;
-  /** The error middleware that answers refusals which handlers throw. It comes after the routes. */
+  /**
+   * The error middleware that turns a `SessionRefusal` thrown by a handler into a response.
+   * Register it after your routes.
+   */
   readonly refusals: (...given: [error: unknown, Request, Response, NextFunction]) => void;
 }
 
-/** Makes the middleware for Express 4 and 5. Throws `InvalidArgumentError` for a wrong option. */
+/**
+ * Creates the middleware for Express 4 and 5. Throws an `InvalidArgumentError` for an unknown or
+ * invalid option.
+ */
 export function coatcheck(
   sessions: SessionClient,
   { onRefusal, ...options }: ExpressOptions = {},

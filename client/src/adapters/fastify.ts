@@ -10,23 +10,30 @@ export * from "./common.js";
 
 declare module "fastify" {
   interface FastifyRequest {
-    /** The session of the request, from the hook `preValidation` on. */
+    /** The request's session. It is available from the `preValidation` hook onwards. */
     coatcheck: RequestSession;
   }
 }
 
 type Hook = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
 
-/** The plugin that sets `request.coatcheck`. Refusals go to Fastify's error handler. */
+/**
+ * The Fastify plugin that sets `request.coatcheck`. A refused request reaches Fastify's error
+ * handler as a `SessionRefusal`.
+ */
 export interface FastifySessions extends FastifyPluginCallback {
   /**
-   * Makes a hook that lets only users pass whose session meets the rule. As `onRequest` it refuses
-   * before the body is read and again after it, and takes CSRF tokens from the header alone.
+   * Returns a hook that refuses requests whose session does not meet the rule. Without a rule, it
+   * requires a logged-in user. As an `onRequest` hook, it checks the session both before and after
+   * the body is read, and accepts a CSRF token only in the header.
    */
   require(rule?: Rule): Hook;
 }
 
-/** Makes the plugin for Fastify 5. Throws `InvalidArgumentError` for a wrong option. */
+/**
+ * Creates the plugin for Fastify 5. Throws an `InvalidArgumentError` for an unknown or invalid
+ * option.
+ */
 export function coatcheck(
   sessions: SessionClient,
   options?: GateOptions<FastifyRequest>,

@@ -9,20 +9,31 @@ export * from "./common.js";
 
 type Answer = Response | Promise<Response>;
 
-/** The options of the adapter for the Fetch API. A `Request` has no address: see `binding`. */
+/**
+ * The options of the Fetch API adapter. A `Request` has no IP address, so supply it through
+ * `binding` if you need it.
+ */
 export interface FetchOptions extends GateOptions<Request> {
-  /** Answers a refusal, such as with a redirect to the login where its status is 401. @default JSON */
+  /**
+   * Returns the response for a refused request, such as a redirect to the login page on 401. By
+   * default, the adapter returns a JSON body with `code` and `message`.
+   */
   readonly onRefusal?: (refusal: SessionRefusal, request: Request) => Answer;
   /**
-   * Answers for a handler of `wrap` that threw while there is a cookie to deliver. Other errors
-   * are thrown on. @default 500, and the error on the console
+   * Returns the response if a wrapped handler throws while a cookie is waiting to be sent. Without
+   * a pending cookie, the error is rethrown. By default, the adapter logs the error to the console
+   * and responds with 500.
    */
   readonly onError?: (error: unknown, request: Request) => Answer;
 }
 
-/** The types for `new Hono<SessionEnv>()`. */
+/** The Hono environment type that declares the `coatcheck` variable: `new Hono<SessionEnv>()`. */
 export interface SessionEnv {
-  Variables: { coatcheck: RequestSession };
+  /** The variables that the middleware sets on Hono's context. */
+  Variables: {
+    /** The request's session. */
+    coatcheck: RequestSession;
+  };
 }
 
 /** The part of Hono's context that is used here. */
@@ -35,17 +46,28 @@ interface Context {
 
 type Middleware = (context: Context, next: () => Promise<void>) => Promise<void>;
 
-/** The middleware of Hono that sets the variable `coatcheck`, and `wrap` for other frameworks. */
+/**
+ * The Hono middleware that sets the `coatcheck` variable. Use its `wrap` method for other
+ * frameworks that are based on the Fetch API.
+ */
 export interface FetchSessions extends Middleware {
-  /** Makes a middleware that lets only users pass whose session meets the rule. */
+  /**
+   * Returns a middleware that refuses requests whose session does not meet the rule. Without a
+   * rule, it requires a logged-in user.
+   */
   require(rule?: Rule): Middleware;
-  /** Gives a handler of the Fetch API the session as its second argument. */
+  /**
+   * Wraps a Fetch API handler, so that it receives the request's session as its second argument.
+   */
   wrap<Incoming extends Request, Rest extends unknown[]>(
     handler: (request: Incoming, coatcheck: RequestSession, ...rest: Rest) => Answer,
   ): (request: Incoming, ...rest: Rest) => Promise<Response>;
 }
 
-/** Makes the adapter for the Fetch API. Throws `InvalidArgumentError` for a wrong option. */
+/**
+ * Creates the adapter for Hono and the Fetch API. Throws an `InvalidArgumentError` for an unknown
+ * or invalid option.
+ */
 export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): FetchSessions {
   const {
     onRefusal = (refusal: SessionRefusal) => refusal.getResponse(),

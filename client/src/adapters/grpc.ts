@@ -18,18 +18,20 @@ import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
 
 export * from "./common.js";
 
-/** A call as it arrives. */
+/** An incoming gRPC call, as passed to the interceptor's option callbacks. */
 export interface IncomingCall {
-  /** The method, as in `/shop.v1.Orders/List`. */
+  /** The full method path, such as `/shop.v1.Orders/List`. */
   readonly path: string;
+  /** The call's request metadata. */
   readonly metadata: Metadata;
 }
 
-/** The options of the interceptor. */
+/** The options of the gRPC server interceptor. */
 export interface GrpcOptions extends GateOptions<IncomingCall> {
   /**
-   * The rules of methods, by their paths. `optional` lets in callers without a session, as a login
-   * and a health check need. A method that is not listed requires a user.
+   * The rule for each method, keyed by its full path. `"optional"` admits callers without a
+   * session, as a login or a health check needs. A method that is not listed requires a logged-in
+   * user.
    */
   readonly rules?: Readonly<Record<string, Rule | "optional">>;
 }
@@ -42,7 +44,10 @@ const CODES = {
 
 const admitted = new WeakMap<Metadata, RequestSession>();
 
-/** Returns the session of a handler's call. Throws where a later interceptor replaced its metadata. */
+/**
+ * Returns the session of the call that a handler is serving. Throws an `InvalidArgumentError` if
+ * the interceptor did not admit the call, or if a later interceptor replaced its metadata.
+ */
 export function coatcheckOf(call: { readonly metadata: Metadata }): RequestSession {
   const found = admitted.get(call.metadata);
   if (found === undefined)
@@ -54,7 +59,11 @@ export function coatcheckOf(call: { readonly metadata: Metadata }): RequestSessi
   return found;
 }
 
-/** Makes the status for what a handler caught: that of a refusal, or else INTERNAL without details. */
+/**
+ * Converts an error that a handler caught to a gRPC status. A `SessionRefusal` becomes
+ * `UNAUTHENTICATED`, `PERMISSION_DENIED` or `UNAVAILABLE`, with its code in the `coatcheck-refusal`
+ * metadata. Any other error becomes `INTERNAL` without details.
+ */
 export function toStatus(error: unknown): StatusObject {
   const metadata = new Metadata();
   if (!(error instanceof SessionRefusal)) return { code: status.INTERNAL, details: "", metadata };
@@ -66,8 +75,8 @@ export function toStatus(error: unknown): StatusObject {
 }
 
 /**
- * Makes the server interceptor, which reads `authorization`, or `cookie` as gRPC-Web has it. Throws
- * `InvalidArgumentError` for a wrong option.
+ * Creates the gRPC server interceptor. It reads the token from the `authorization` metadata, or
+ * from `cookie` for gRPC-Web. Throws an `InvalidArgumentError` for an unknown or invalid option.
  */
 export function coatcheck(
   sessions: SessionClient,

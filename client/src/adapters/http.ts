@@ -13,15 +13,24 @@ export { sendRefusal } from "../web/node-http.js";
 export { type ResponseHeaders, SessionGate, type Visit } from "../web/session-gate.js";
 export * from "./common.js";
 
-/** The sessions of a plain server of Node. Both methods return undefined once they have refused. */
+/**
+ * The adapter for a plain `node:http` server. If a method refuses a request, it sends the response
+ * itself and resolves with `undefined`.
+ */
 export interface HttpSessions {
-  /** Finds the session of a request, and requires one if there is a rule. */
+  /**
+   * Validates a request's token and returns its session object. With a rule, it refuses a request
+   * whose session does not meet it. It rejects if an option callback throws.
+   */
   open(
     request: IncomingMessage,
     response: ServerResponse,
     rule?: Rule,
   ): Promise<RequestSession | undefined>;
-  /** Requires a session of a WebSocket's handshake, in the server's `upgrade` event. Never rejects. */
+  /**
+   * Checks a WebSocket handshake in the server's `upgrade` event. Without a rule, it requires a
+   * logged-in user. It never rejects.
+   */
   upgrade(
     request: IncomingMessage,
     socket: Duplex,
@@ -29,7 +38,10 @@ export interface HttpSessions {
   ): Promise<RequestSession | undefined>;
 }
 
-/** Makes the adapter for `node:http`. Throws `InvalidArgumentError` for a wrong option. */
+/**
+ * Creates the adapter for `node:http`. Throws an `InvalidArgumentError` for an unknown or invalid
+ * option.
+ */
 export function coatcheck(
   sessions: SessionClient,
   options?: GateOptions<IncomingMessage>,

@@ -3,29 +3,27 @@ import { performance } from "node:perf_hooks";
 /** The longest delay of a timer, in ms: Node runs one with a longer delay at once. */
 export const TIMER_MAX_MS = 2 ** 31 - 1;
 
-/** A pending timer. Cancelling twice, or after it ran, does nothing. */
+/** A timer that was started with {@link Clock.setTimer}. */
 export interface Timer {
+  /** Cancels the timer. It has no effect if the timer has already fired or been cancelled. */
   cancel(): void;
 }
 
-/**
- * The source of time. It is passed in, so that a test decides what time it is and
- * no test sleeps.
- */
+/** The SDK's source of time and timers. Tests can supply their own to control time. */
 export interface Clock {
-  /** Milliseconds from an arbitrary start, never going back. */
+  /** Returns the milliseconds since an arbitrary starting point. The value never decreases. */
   monotonicMs(): number;
-  /** Milliseconds since the Unix epoch. It may jump. */
+  /** Returns the milliseconds since the Unix epoch. The value can jump in either direction. */
   wallMs(): number;
   /**
-   * Runs `run` once, `delayMs` from now. A timer keeps the process alive only if
-   * `keepsAlive` is given. Give it if a caller awaits a promise that the timer
-   * settles: Node would otherwise exit in the middle of that `await`, in silence.
+   * Calls `run` once after `delayMs` milliseconds. The timer keeps the process alive only if
+   * `keepsAlive` is passed. Pass it when a caller awaits a promise that the timer settles, or Node
+   * may exit silently during that `await`.
    */
   setTimer(delayMs: number, run: () => void, keepsAlive?: "keeps-alive"): Timer;
 }
 
-/** The clock of this process. */
+/** The default {@link Clock}, based on `performance.now`, `Date.now` and `setTimeout`. */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),

@@ -1,15 +1,54 @@
 /**
- * The cause of a failed call: one of the authority's own reasons (`ErrorReason`
- * of the contract), or one of this library's.
+ * The reason why a call failed.
  *
- * - `unreachable`: no replica could be reached, or the connection broke;
- *   `connectionFailure` says why.
- * - `timeout`: no answer within the deadline.
- * - `cancelled`: the caller's signal aborted.
+ * The SDK itself reports these reasons:
+ *
+ * - `unreachable`: no authority instance could be reached, or the connection broke. The error's
+ *   `connectionFailure` has the cause.
+ * - `timeout`: no response arrived before the deadline.
+ * - `cancelled`: the call's `AbortSignal` was aborted.
  * - `closed`: the client has been closed.
- * - `unusable-reply`: an answer arrived that may not be used: too old, older
- *   than what this client had applied, of another session, or malformed.
- * - `too-many-calls`: this client has as many calls in flight as it may.
+ * - `unusable-reply`: the response was malformed, out of date or about another session.
+ * - `too-many-calls`: the client has reached its limit of pending validations (`inFlightMax`) or of
+ *   followed connections.
+ *
+ * The other reasons correspond to the `ErrorReason` enum of the gRPC API:
+ *
+ * - `invalid-field`: a request field is invalid. The error's `metadata` has `field` and `bound`.
+ * - `unknown-policy`: no policy with that name is configured.
+ * - `request-id-reused`: the request id was already used with different arguments.
+ * - `request-superseded`: the request was already applied, and its token cannot be returned again.
+ * - `session-not-found`: no such session exists for this tenant and subject.
+ * - `session-not-live`: the session has ended.
+ * - `version-conflict`: the session is not at `expectedVersion`, or concurrent updates won every
+ *   attempt.
+ * - `session-limit-reached`: the subject or device is at its session limit, and the policy denies
+ *   new sessions.
+ * - `tenant-limit-reached`: the tenant is at its limit of live sessions.
+ * - `except-session-not-live`: `exceptSessionId` is not a live session of the subject.
+ * - `subject-already-bound`: the session already belongs to another subject, or to this one with
+ *   different settings.
+ * - `recovery-not-allowed`: the session's policy does not allow recovery.
+ * - `session-still-live`: the session cannot be recovered, because it has not expired.
+ * - `rate-limited`: the caller or the subject has exceeded a rate limit.
+ * - `overloaded`: the authority is shedding load.
+ * - `too-many-cutoffs`: the tenant is at its limit of revocations by client id.
+ * - `too-many-watchers`: the authority instance is at its limit of watch streams.
+ * - `watcher-too-slow`: the client read its watch stream too slowly and was disconnected.
+ * - `store-full`: the session store has no capacity for a new session.
+ * - `store-unavailable`: the authority could not reach its session store.
+ * - `store-outcome-unknown`: the session store did not respond, so the change may have been
+ *   applied.
+ * - `key-unavailable`: the authority instance lacks the key that decrypts the session's attributes.
+ * - `unsupported-schema`: the stored data was written by a newer version of the authority.
+ * - `behind`: the authority instance has not yet seen a revision that the client has seen.
+ * - `wrong-deployment`: the client's log position comes from another deployment.
+ * - `draining`: the authority instance is shutting down.
+ * - `not-started`: the call timed out or was cancelled before it reached the session store.
+ * - `caller-unknown`: the authority could not identify this service.
+ * - `caller-not-allowed`: this service lacks the required role or tenant.
+ * - `not-implemented`: the authority, or a custom transport, does not support the call.
+ * - `internal`: an unexpected error occurred.
  */
 export type FailureReason =
   | "invalid-field"
@@ -51,8 +90,8 @@ export type FailureReason =
   | "too-many-calls";
 
 /**
- * The reason for which a call had no connection. docs/sdk/validation.md has what each
- * means, and what to do.
+ * The reason why the SDK could not connect to the authority, or lost the connection. The section
+ * "Diagnose connection problems" of docs/sdk/validation.md explains each value.
  */
 export type ConnectionFailure =
   | "connection-refused"
@@ -72,37 +111,56 @@ export type ConnectionFailure =
   | "not-http2"
   | "connection-failed";
 
-/** The fields of a `SessionAuthorityError`. */
+/** The constructor argument of a {@link SessionAuthorityError}. */
 export interface FailureDetails {
+  /** The reason why the call failed. */
   readonly reason: FailureReason;
+  /** `"no"` if the call changed nothing, and `"unknown"` if it may have taken effect. */
   readonly applied: "no" | "unknown";
+  /** The error message. */
   readonly message: string;
-  /** True if the library itself retries this kind of failure. */
+  /** Whether the SDK retries this kind of failure automatically. Defaults to `false`. */
   readonly retryable?: boolean;
+  /** The delay that the authority requested before a retry, in milliseconds. */
   readonly retryAfterMs?: number | undefined;
+  /** The cause of a connection failure. */
   readonly connectionFailure?: ConnectionFailure | undefined;
   /** Details that the authority added, such as `field`, `bound` or `session_id`. */
   readonly metadata?: ReadonlyMap<string, string>;
+  /** The underlying error. */
   readonly cause?: unknown;
 }
 
 /**
- * A call to the authority that failed. An expected answer is never an error:
- * an expired session is a result.
+ * The error for a failed call to the authority. Expected outcomes are not errors: for example,
+ * validating an expired token returns a result of the kind `invalid`.
  */
 export class SessionAuthorityError extends Error {
+  /** Always `"SessionAuthorityError"`. */
   override readonly name = "SessionAuthorityError";
-  /** The cause, one of a closed set to switch over. */
+  /** The reason why the call failed. Branch on this code instead of the message. */
   readonly reason: FailureReason;
-  /** `no`: this call changed nothing. `unknown`: it may have; read, or repeat it. */
+  /**
+   * `"no"` if the call changed nothing. `"unknown"` if it may have taken effect: read the session
+   * to find out, or retry with the same `requestId`.
+   */
   readonly applied: "no" | "unknown";
-  /** True if the library itself retries this kind of failure. */
+  /**
+   * Whether this is a kind of failure that the SDK retries automatically (gRPC `UNAVAILABLE`). The
+   * SDK makes up to three attempts within the deadline before it reports the error.
+   */
   readonly retryable: boolean;
-  /** The pause that the authority asks for, in ms from now; undefined if it asks for none. */
+  /**
+   * The delay that the authority requested before a retry, in milliseconds, or `undefined` if it
+   * requested none.
+   */
   readonly retryAfterMs: number | undefined;
-  /** The reason for which there was no connection; undefined if there was one. */
+  /** The cause of a connection failure, or `undefined` if the connection was not the problem. */
   readonly connectionFailure: ConnectionFailure | undefined;
-  /** Details that the authority added, such as `field` and `bound`. Never a token. */
+  /**
+   * Details from the authority, such as the invalid `field` and its `bound`. They never contain a
+   * token.
+   */
   readonly metadata: ReadonlyMap<string, string>;
 
   constructor(details: FailureDetails) {

@@ -1,34 +1,70 @@
 import type { Revision, RevisionRange } from "./revision.js";
 import type { InitiatingEntity, RevocationReason, RotationTrigger } from "./session.js";
 
-/** The sessions that an event is about. A target of more than one session is a cutoff. */
+/**
+ * The sessions that a {@link RevocationEvent} applies to: one session, a subject's sessions, a
+ * tenant's sessions, or all sessions. An event that covers a group is called a cutoff.
+ */
 export type EventTarget =
-  | { readonly kind: "session"; readonly sessionId: string }
-  | { readonly kind: "subject"; readonly subject: string; readonly except: readonly string[] }
   | {
+      /** The event applies to one session. */
+      readonly kind: "session";
+      /** The id of the affected session. */
+      readonly sessionId: string;
+    }
+  | {
+      /** The event applies to a subject's sessions. */
+      readonly kind: "subject";
+      /** The subject whose sessions are affected. */
+      readonly subject: string;
+      /** The ids of the sessions that are exempt. */
+      readonly except: readonly string[];
+    }
+  | {
+      /** The event applies to a tenant's sessions. */
       readonly kind: "tenant";
-      /** The one client whose sessions end; empty means every client. */
+      /** Limits the event to sessions with this client id. An empty string means all sessions. */
       readonly clientId: string;
-      /** If given, only sessions created before this instant of the store's clock end. */
+      /**
+       * If set, limits the event to sessions created before this time, in milliseconds since the
+       * Unix epoch on the session store's clock.
+       */
       readonly createdBeforeMs: number | undefined;
     }
-  | { readonly kind: "all" };
+  | {
+      /** The event applies to the sessions of all tenants. */
+      readonly kind: "all";
+    };
 
-/** One event of the revocation log. */
+/** An event in the revocation log. Listeners registered with `onRevoked` receive these. */
 export interface RevocationEvent {
+  /** The event's position in the revocation log. */
   readonly revision: Revision;
+  /**
+   * The event's id. It is empty if this client derived the event from the response to its own call.
+   */
   readonly eventId: string;
-  /** `revoked`: the target has ended. `changed`: it lives, but cached answers are out of date. */
+  /**
+   * `revoked` if the target sessions have ended. `changed` if they are still live but their cached
+   * data is out of date. `onRevoked` delivers only `revoked` events.
+   */
   readonly kind: "revoked" | "changed";
-  /** The trigger of the rotation, in a `changed` event of a rotation. */
+  /** The reason for the rotation, if this is a `changed` event caused by a token rotation. */
   readonly trigger: RotationTrigger | undefined;
+  /** The session or sessions that the event applies to. */
   readonly target: EventTarget;
-  /** The revision before which the ended sessions were issued, if there may be more than one. */
+  /** For an event that covers a group: only sessions issued before this revision have ended. */
   readonly cutoff: Revision | undefined;
+  /** The tenant of the affected sessions. It is empty if the event does not name a tenant. */
   readonly tenantId: string;
+  /** The reason for the revocation. */
   readonly reason: RevocationReason;
+  /** The kind of party that initiated the revocation. */
   readonly initiatingEntity: InitiatingEntity;
-  /** The time of the revocation by the store's wall clock. No decision rests on it. */
+  /**
+   * The time of the revocation on the session store's clock, in milliseconds since the Unix epoch,
+   * if known. It is informational and does not affect validation.
+   */
   readonly revokedAtMs: number | undefined;
 }
 
@@ -41,7 +77,7 @@ export interface Reset {
   readonly reason: ResetReason;
 }
 
-/** Tenants by their ids, or `"*"` for all. */
+/** A list of tenant ids, or `"*"` for all tenants. */
 export type Tenants = "*" | readonly string[];
 
 /** One message of the stream. Nothing in it proves that a cache is up to date. */

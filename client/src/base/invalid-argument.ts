@@ -1,19 +1,28 @@
 /**
- * An argument that no program should pass. It is thrown, or rejected with, before anything
- * is sent. It names the option and what that takes, and never shows a value: the value may
- * be a token that went to the wrong place.
+ * The error for an unknown option, or for an argument of the wrong type or size. It indicates a
+ * programming mistake and is raised before anything is sent.
+ *
+ * The message names the option, what was expected, and the type and size of what was received. It
+ * shows the value only for a number passed to a numeric option, because any other value could be a
+ * misplaced token.
+ *
+ * For a number out of range, the error also passes `instanceof RangeError`, unless Node runs with
+ * frozen intrinsics. To support that, the first such error defines
+ * `RangeError[Symbol.hasInstance]`.
  */
 export class InvalidArgumentError extends TypeError {
+  /** Always `"InvalidArgumentError"`. */
   override readonly name = "InvalidArgumentError";
   /**
-   * A constant, for programs that cannot compare classes.
+   * A constant code that callers can check if `instanceof` is not reliable.
    *
-   * @public Read by callers.
+   * @public
    */
   readonly code = "COATCHECK_INVALID_ARGUMENT";
-  /** The argument or option, such as `device.userAgent`. */
+  /** The name of the invalid argument or option, such as `device.userAgent`. */
   readonly option: string;
 
+  /** Creates the error. `takes` describes the expected value, such as "a non-empty string". */
   constructor(option: string, takes: string) {
     super(`Invalid ${option}: expected ${takes}`);
     this.option = option;

@@ -1,5 +1,9 @@
-/** The functions that this library logs to, for operators. It never logs a token or a digest. */
+/** A logger for the SDK's operational messages. The SDK never logs a token or a token digest. */
 export interface Logger {
+  /**
+   * Logs a normal event, such as a change of the cache's state, with optional structured fields.
+   */
   info(message: string, fields?: Readonly<Record<string, unknown>>): void;
+  /** Logs a problem, such as a lost connection, with optional structured fields. */
   warn(message: string, fields?: Readonly<Record<string, unknown>>): void;
 }

@@ -1,12 +1,12 @@
 import { randomBytes, randomUUID } from "node:crypto";
 
-/** The source of randomness. It is passed in, so that a test decides. */
+/** The SDK's source of randomness. Tests can supply their own to get repeatable results. */
 export interface Randomness {
-  /** Returns a number uniform in [0, 1), for jitter only. */
+  /** Returns a uniformly distributed number in [0, 1). It is used only for jitter. */
   fraction(): number;
-  /** Returns an idempotency key: unique, printable ASCII, at most 64 characters. */
+  /** Returns a unique idempotency key of at most 64 printable ASCII characters. */
   requestId(): string;
-  /** Returns 32 bytes that nobody can guess. */
+  /** Returns 32 cryptographically secure random bytes. */
   secret(): Buffer;
 }
 

@@ -2,14 +2,16 @@
 export const PARTITION_COUNT = 16;
 
 /**
- * A place in the revocation log of one partition: first by generation, then by
- * sequence. Revisions of two partitions are not comparable.
- *
- * Both numbers stay below 2^53; a greater one is refused when it is decoded.
+ * A position in one partition's revocation log. Revisions are ordered by generation and then by
+ * sequence, and revisions of different partitions cannot be compared. Both numbers are below 2^53;
+ * the SDK rejects a response that contains a larger one.
  */
 export interface Revision {
+  /** The partition, from 0 to 15. */
   readonly partition: number;
+  /** The log's generation. It increases whenever Redis may have lost writes, as in a failover. */
   readonly generation: number;
+  /** The sequence number, which orders the revisions of one generation. */
   readonly sequence: number;
 }
 

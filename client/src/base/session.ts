@@ -1,6 +1,21 @@
 import type { Revision } from "./revision.js";
 
-/** The authority's answer to "may this token be used?". The contract says what each means. */
+/**
+ * The outcome of validating a token.
+ *
+ * - `valid`: the token may be used.
+ * - `malformed`: the value does not have the format or checksum of a token.
+ * - `not-found`: no session has this token, or the session belongs to another tenant or audience.
+ * - `expired-idle`: the session was inactive for longer than its idle timeout.
+ * - `expired-absolute`: the session reached its absolute deadline.
+ * - `revoked`: the session was revoked.
+ * - `rotated`: the token was replaced by a newer one. Do not clear the user's cookie.
+ * - `binding-mismatch`: the request's IP address, user agent or device id differs from one that the
+ *   session's policy enforces.
+ * - `insufficient-aal`: the session does not meet `minAal` or `requiredAmr`.
+ * - `authentication-too-old`: the user authenticated more than `maxAuthAgeMs` ago, or at an unknown
+ *   time.
+ */
 export type ValidationOutcome =
   | "valid"
   | "malformed"
@@ -13,7 +28,11 @@ export type ValidationOutcome =
   | "insufficient-aal"
   | "authentication-too-old";
 
-/** The reason for a revocation; `unspecified` if none was given. */
+/**
+ * The reason for a revocation, or `unspecified` if none was given. The authority itself uses
+ * `limit-exceeded` when a session limit evicts a session, `token-reuse` when a retired token is
+ * used again, and `replaced` when a login or a recovery continues the session under a new id.
+ */
 export type RevocationReason =
   | "unspecified"
   | "user-logout"
@@ -26,106 +45,196 @@ export type RevocationReason =
   | "client-disconnect"
   | "replaced";
 
-/** The initiator of a session's end, in the words of CAEP. */
+/**
+ * The kind of party that ended a session, as defined by OpenID CAEP (Continuous Access Evaluation
+ * Profile).
+ */
 export type InitiatingEntity = "unspecified" | "admin" | "user" | "policy" | "system";
 
-/** The trigger of a rotation. All but `periodic` end every older token of the session at once. */
+/**
+ * The reason for a token rotation. After a `periodic` rotation, the previous token stays valid for
+ * the policy's grace period. Every other trigger invalidates all older tokens immediately.
+ */
 export type RotationTrigger =
   "periodic" | "login" | "reauthentication" | "privilege-change" | "credential-change";
 
-/** The extent to which a revocation has reached the replicas and caches. */
+/**
+ * How far a revocation has spread.
+ *
+ * - `committed`: the session store has it, so the authority rejects the session.
+ * - `replicated`: every online Redis replica has it too, so it survives a failover. This level is
+ *   never reported if Redis has no replicas.
+ * - `everywhere`: no cache can accept the session any longer. Reaching this level takes at least
+ *   the staleness bound.
+ */
 export type Propagation = "committed" | "replicated" | "everywhere";
 
-/** The consequence of a difference between a presented binding and the device. */
+/**
+ * What happens when a request's device field differs from the session's: `off` ignores it, `warn`
+ * lists the field in `bindingWarnings`, and `enforce` rejects the token with `binding-mismatch`.
+ */
 export type BindingMode = "off" | "warn" | "enforce";
 
-/** A field of the binding. */
+/** A device field that a validation can compare between the request and the session. */
 export type BindingField = "ip_address" | "user_agent" | "device_id";
 
-/** The end of a session. For an expiry, reason and entity are `unspecified`. */
+/** When and why a session ended. */
 export interface SessionEnd {
+  /** The reason for the revocation. It is `unspecified` if the session expired. */
   readonly reason: RevocationReason;
-  /** The time of the end by the store's clock, in ms since the Unix epoch; undefined if unknown. */
+  /**
+   * The time at which the session ended, in milliseconds since the Unix epoch on the session
+   * store's clock, or `undefined` if unknown.
+   */
   readonly atMs: number | undefined;
+  /** The kind of party that ended the session. It is `unspecified` if the session expired. */
   readonly initiatingEntity: InitiatingEntity;
-  /** The revoker's sentence for the user; empty if there is none. */
+  /**
+   * The message for the user that was passed to the revocation. It is empty if there was none, and
+   * in results that the cache derived from a revocation event.
+   */
   readonly reasonUser: string;
 }
 
-/** The device a session lives on, as its issuer described it. */
+/**
+ * The device that a session was created on, as reported by the service that created it. A field
+ * that was not reported is an empty string.
+ */
 export interface Device {
+  /** A stable identifier of the device. */
   readonly id: string;
+  /** A human-readable name, such as "Ada's laptop". */
   readonly name: string;
+  /** The device's IP address. */
   readonly ipAddress: string;
+  /** The device's `User-Agent` header. */
   readonly userAgent: string;
 }
 
-/** For each field of the binding, the consequence of a difference. */
+/** Which device fields a validation compares with the session, and how strictly. */
 export interface BindingPolicy {
+  /** What happens if the IP address differs. */
   readonly ipAddress: BindingMode;
+  /** What happens if the user agent differs. */
   readonly userAgent: BindingMode;
+  /** What happens if the device id differs. */
   readonly deviceId: BindingMode;
-  /** The leading bits of an IPv4 address that are compared, to 32. @default 0: all */
+  /**
+   * How many leading bits of an IPv4 address are compared, up to 32. The default, 0, compares all
+   * of them.
+   */
   readonly ipPrefixV4?: number;
-  /** The leading bits of an IPv6 address that are compared, to 128. @default 0: all */
+  /**
+   * How many leading bits of an IPv6 address are compared, up to 128. The default, 0, compares all
+   * of them.
+   */
   readonly ipPrefixV6?: number;
 }
 
-/** A session as the authority describes it. Instants are ms since the Unix epoch, store's clock. */
+/**
+ * A read-only snapshot of a session. All times are in milliseconds since the Unix epoch, and all
+ * except `authenticatedAtMs` come from the session store's clock.
+ */
 export interface Session {
-  /** Public handle: safe to log, useless as a credential, never reused. */
+  /**
+   * The session's public id. It is safe to log, cannot be used to authenticate, and is never
+   * reused.
+   */
   readonly sessionId: string;
+  /** The tenant that the session belongs to. */
   readonly tenantId: string;
-  /** Empty for an anonymous session. */
+  /** The user that the session belongs to. It is empty for an anonymous session. */
   readonly subject: string;
+  /** Whether the session is live (`active`) or has ended. */
   readonly state: "active" | "revoked" | "expired";
+  /** When the session was created. A recovered session keeps the original creation time. */
   readonly createdAtMs: number;
-  /** Undefined if the issuer did not say. */
+  /** When the user last authenticated, or `undefined` if the login service did not report it. */
   readonly authenticatedAtMs: number | undefined;
+  /** When activity was last recorded. It can lag behind the latest request. */
   readonly lastSeenAtMs: number;
-  /** Undefined if the policy has no idle timeout. */
+  /**
+   * When the session expires unless there is further activity, or `undefined` if it has no idle
+   * timeout.
+   */
   readonly idleExpiresAtMs: number | undefined;
+  /** When the session expires regardless of activity. */
   readonly absoluteExpiresAtMs: number;
+  /** When the session's data last changed. Activity does not count as a change. */
   readonly updatedAtMs: number;
+  /** Starts at 1 and increases with every change. Pass it to `update` as `expectedVersion`. */
   readonly version: number;
+  /** The name of the policy that the session was created under. */
   readonly policy: string;
+  /** The application that the session was created for, or an empty string. */
   readonly clientId: string;
+  /** The service and process that created the session. */
   readonly origin: string;
+  /** The device that the session was created on. */
   readonly device: Device;
+  /** Which device fields a validation compares with the request. */
   readonly bindingPolicy: BindingPolicy;
+  /** The authenticator assurance level, from 0 (not stated) to 3. */
   readonly aal: number;
+  /** The authentication methods that were used, as RFC 8176 values such as `pwd`. */
   readonly amr: readonly string[];
+  /** The party acting on the subject's behalf, such as a support agent, or an empty string. */
   readonly actor: string;
+  /** The application's own keys and values. Change them with `update`. */
   readonly attributes: ReadonlyMap<string, string>;
+  /** The id of the session that this one replaced at a login or a recovery, or an empty string. */
   readonly replacesSessionId: string;
-  /** Undefined while the session is active. */
+  /** When and why the session ended, or `undefined` while it is active. */
   readonly ended: SessionEnd | undefined;
 }
 
-/** The authority's answer for one token. */
+/**
+ * The authority's response to one validation, as a transport returns it. Applications receive a
+ * {@link Validation} instead.
+ */
 export interface ValidationReply {
+  /** Whether the token is valid, and if not, why. */
   readonly outcome: ValidationOutcome;
-  /** Present only if `outcome` is `valid`; the authority leaves it out for a followed session. */
+  /**
+   * The session, if `outcome` is `valid`. The authority omits it when the request names a followed
+   * session instead of a token.
+   */
   readonly session: Session | undefined;
-  /** The head of the log at which the answer was computed. */
+  /** The newest revision of the partition's log when the authority computed this response. */
   readonly asOf: Revision | undefined;
-  /** The revision at which the session was issued; a cutoff is compared with it. */
+  /**
+   * The revision at which the session was issued. It decides whether a cutoff covers the session.
+   */
   readonly issued: Revision | undefined;
-  /** The time that the answer stays true if nothing happens, in ms. */
+  /** How long the token stays valid without further activity, in milliseconds. */
   readonly validForMs: number;
-  /** True if the token is a previous one in its grace period. */
+  /** Whether the token has been rotated and is only valid for its grace period. */
   readonly superseded: boolean;
-  /** The age of the authentication when the answer was computed, in ms; undefined if unknown. */
+  /**
+   * The time from the user's authentication to this response, in milliseconds, or `undefined` if
+   * unknown.
+   */
   readonly authenticationAgeMs: number | undefined;
+  /** Whether the client may cache this response. */
   readonly cacheable: boolean;
-  /** The staleness bound L of the deployment, in ms. */
+  /** The deployment's staleness bound, in milliseconds. */
   readonly maxStalenessMs: number;
-  /** The token family that a valid token is of; undefined where the authority does not know it. */
+  /**
+   * Identifies the token's family: the tokens that are linked only by periodic rotations. It is
+   * `undefined` if the authority does not know the family.
+   */
   readonly tokenFamily?: Revision | undefined;
-  /** The time for which a followed session that has idled out can be recovered, in ms. */
+  /**
+   * For a followed session that expired through inactivity: how much longer it can be recovered, in
+   * milliseconds.
+   */
   readonly recoverableForMs?: number | undefined;
+  /** When and why the session ended, if it has. */
   readonly ended: SessionEnd | undefined;
 }
 
-/** The attributes that a session had before an update, with its version and instant of then. */
+/**
+ * An earlier version of a session's attributes, with the session's `version` and `updatedAtMs` at
+ * that time.
+ */
 export type AttributeVersion = Pick<Session, "version" | "updatedAtMs" | "attributes">;

@@ -25,21 +25,21 @@ const [ZERO, NINE, UPPER_A, UPPER_Z, LOWER_A] = [0x30, 0x39, 0x41, 0x5a, 0x61];
 const REDACTED = "cc1_…[redacted]";
 
 /**
- * A token that prints as `cc1_…[redacted]` if it is printed by accident: in a log
- * line, a JSON body, an inspected object. `reveal` is the only way to the secret.
+ * A secret token that prints as `cc1_…[redacted]`, so that it cannot leak through a log line, JSON
+ * or `util.inspect`. Call `reveal()` to get the secret.
  */
 export class Token {
   readonly #secret: string;
 
-  /** Throws `InvalidArgumentError` for what is no text. */
+  /** Wraps a token string. Throws an {@link InvalidArgumentError} if `secret` is not a string. */
   constructor(secret: string) {
     if (typeof secret !== "string") throw wrongValue("secret", "a string", secret);
     this.#secret = secret;
   }
 
   /**
-   * Returns the characters of a token, however it was passed; undefined for what is none.
-   * The private name tells a token from whatever looks like one, and touches nothing else.
+   * Returns the secret of a `Token`, a string unchanged, and `undefined` for any other value. It
+   * recognizes a `Token` by its private field, so it never runs a getter of the value.
    */
   static charactersOf(given: unknown): string | undefined {
     if (typeof given === "string") return given;
@@ -48,45 +48,44 @@ export class Token {
   }
 
   /**
-   * Returns the bearer secret itself, to be handed to the user and nobody else.
+   * Returns the secret token string. Give it only to the session's user, for example in a cookie.
    *
-   * @public Called by callers.
+   * @public
    */
   reveal(): string {
     return this.#secret;
   }
 
   /**
-   * Returns the redacted text, never the secret.
+   * Returns a redacted placeholder, so that string conversion never exposes the secret.
    *
-   * @public Called by the language.
+   * @public
    */
   toString(): string {
     return REDACTED;
   }
 
   /**
-   * Returns the redacted text, never the secret.
+   * Returns a redacted placeholder, so that `JSON.stringify` never exposes the secret.
    *
-   * @public Called by the language.
+   * @public
    */
   toJSON(): string {
     return REDACTED;
   }
 
-  /** Returns the redacted text, never the secret. */
+  /** Returns a redacted placeholder, so that `console.log` never exposes the secret. */
   [Symbol.for("nodejs.util.inspect.custom")](): string {
     return REDACTED;
   }
 }
 
-/** A token as a caller may pass it. */
+/** A token, either as a plain string or as a {@link Token}. */
 export type TokenLike = string | Token;
 
 /**
- * Returns the session id that a token names; undefined if the token cannot be one
- * of ours, for its shape, its partition or its checksum. The authority is not
- * asked (S-03).
+ * Extracts the session id from a token without a network call. Returns `undefined` if the token's
+ * format, partition or checksum is wrong. It does not check that the session is valid.
  */
 export function sessionIdOf(token: string): string | undefined {
   const part = sessionIdIn(token);
@@ -122,10 +121,11 @@ export function isSessionId(text: string): boolean {
 }
 
 /**
- * Computes the digest of a token: SHA-256 over its characters, in lower-case hex.
- * It identifies the token and cannot be used as one. The authority stores the
- * same digest, and a use is reported with it. Digests need no constant-time
- * comparison: its timing tells something of the digest, never of the token.
+ * Returns a token's SHA-256 digest in lower-case hex. The digest identifies the token but cannot be
+ * used in its place. The authority stores the same digest, and the SDK uses it to report activity.
+ *
+ * Digests need no constant-time comparison, because timing can only reveal something about the
+ * digest, not about the token.
  */
 export function tokenDigest(token: string): string {
   return crypto.hash("sha256", token, "hex");

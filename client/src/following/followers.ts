@@ -13,14 +13,15 @@ import type { Validation } from "../validating/validation.js";
 import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.js";
 import { UnprovenPartitions } from "./unproven-partitions.js";
 
-/** A session that is followed for as long as a connection lives. */
+/** A handle for a session that is being watched on behalf of a long-lived connection. */
 export interface Follow {
   /**
-   * Aborts when the session is revoked, expires, or can no longer be shown to
-   * be valid. `signal.reason` is the `Validation` that says why.
+   * Aborts when the session is revoked, expires, or cannot be confirmed for `followUnprovenMaxMs`.
+   * Any rotation except a periodic one also aborts it. `signal.reason` is the {@link Validation}
+   * that explains why. The signal may already be aborted when you receive it.
    */
   readonly signal: AbortSignal;
-  /** Stops following. The signal never aborts after it. */
+  /** Stops watching the session. The signal does not abort after this call. */
   close(): void;
 }
 

@@ -3,15 +3,20 @@ import type { ConnectionFailure, FailureReason, SessionAuthorityError } from "..
 import { instantOf, type Instant } from "../base/instant.js";
 import type { Logger } from "../base/logger.js";
 
-/** The cause of a failed call in one word: its reason, or the reason for which it had no connection. */
+/**
+ * The cause of a failed Sync or watch stream: a {@link ConnectionFailure} if the connection failed,
+ * and a {@link FailureReason} otherwise.
+ */
 export type FailureCause = FailureReason | ConnectionFailure;
 
 /** The calls that keep memory up to date. */
 type FreshnessCall = "sync" | "stream";
 
-/** A failure of one of these calls. */
+/** A recorded failure of a Sync or the watch stream. */
 export interface NotedFailure {
+  /** Whether a Sync or the watch stream failed. */
   readonly call: FreshnessCall;
+  /** The cause of the failure. */
   readonly cause: FailureCause;
   readonly at: Instant;
 }

@@ -3,14 +3,13 @@ import { leaseHolds, type PartitionState } from "../cache/partition-state.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 
 /**
- * The state of memory, which says how far it may be trusted.
+ * The state of a client's cache.
  *
- * - `fresh`: the lease holds. Memory answers for the tokens it knows.
- * - `jeopardy`: the lease lapsed, so revocations may have been missed. Memory
- *   answers only from entries that were asked for less than L ago; for the rest
- *   the authority is asked. Entries are kept: a gapless resume makes them usable
- *   again.
- * - `cold`: no position is known. Nothing is kept at all.
+ * - `fresh`: the lease is valid, and the client serves validations from its cache.
+ * - `jeopardy`: the lease has expired, so the client may have missed revocations. It uses only
+ *   entries that were fetched within the staleness bound, and asks the authority about the rest.
+ *   Older entries become usable again if the client catches up with the log without a gap.
+ * - `cold`: the client does not yet know its position in the revocation log, and caches nothing.
  */
 export type Freshness = "fresh" | "jeopardy" | "cold";
 

@@ -7,188 +7,245 @@ import type {
 import type { TokenLike } from "../base/token.js";
 import type { GivenOwner, OwnerCondition } from "./owner.js";
 
-/** The options of every call. */
+/** The options of every call that changes sessions. */
 export interface RequestOptions {
   /**
-   * Idempotency key, at most 64 printable ASCII characters. A repeat with the
-   * same key and arguments within ten minutes changes nothing.
-   *
-   * @default a new one for each call, kept over this library's own retries; also if it is empty
+   * An idempotency key of at most 64 printable ASCII characters. A call that is repeated with the
+   * same key and arguments within ten minutes takes effect only once. If it is omitted or empty,
+   * the SDK generates a key for the call and reuses it for its own retries.
    */
   readonly requestId?: string;
   /**
-   * The longest time that the call may take, in ms.
+   * The time limit of this call, including retries, from 1 to 3,600,000 ms. Defaults to the
+   * client's `deadlineMs`.
    *
-   * @default the client's `deadlineMs`, and for `everywhere` the time more that the authority needs:
-   * twice the staleness bound and 5 s, or what it told of a revocation before, if that is longer
+   * For a revocation with `propagation: "everywhere"`, the default is longer by twice the staleness
+   * bound plus 5 s, or by the longest propagation time that the authority has reported, if that is
+   * greater.
    */
   readonly deadlineMs?: number;
-  /** Ends the call. It is then unknown if the call was applied. */
+  /** Cancels the call. A change that was already sent may still take effect. */
   readonly signal?: AbortSignal;
 }
 
-/** The issuer's statement of how the subject proved who they are. */
+/** How the user authenticated, as reported by your login service. */
 export interface AuthenticationFacts {
-  /** Authenticator assurance level, 0 (not stated) to 3. */
+  /** The authenticator assurance level, from 0 (not stated) to 3. */
   readonly aal?: number;
-  /** Authentication methods, as in RFC 8176. */
+  /**
+   * Up to 16 authentication methods of at most 32 characters each, as RFC 8176 values such as
+   * `pwd`.
+   */
   readonly amr?: readonly string[];
-  /** The time at which the subject proved who they are, in ms since the Unix epoch. */
+  /**
+   * When the user authenticated, in milliseconds since the Unix epoch. It must not be in the
+   * future.
+   */
   readonly authenticatedAtMs?: number;
 }
 
 /**
- * A shorter life for one session than its policy gives it. Of each two times the shorter one
- * holds. An option that is given and missing is refused: the session would live longer.
+ * Options that shorten one session's lifetime. They cannot extend it beyond what its policy allows.
+ * An explicit `undefined` is an error, because ignoring it would make the session live longer than
+ * intended.
  */
 export interface LifetimeOptions {
-  /** The longest time between two uses, in ms, at least 1,000. */
+  /** The time without activity after which the session expires, from 1,000 ms to 400 days. */
   readonly idleTimeoutMs?: number;
-  /** The longest life however much it is used, in ms, at least 1,000. */
+  /** The time after which the session expires regardless of activity, from 1,000 ms to 400 days. */
   readonly absoluteTimeoutMs?: number;
   /**
-   * The end at the latest, in ms since the Unix epoch, such as that of the login at an identity
-   * provider: 1,000 times the `exp` of its token.
+   * The latest time at which the session expires, in milliseconds since the Unix epoch. For
+   * example, pass `exp * 1000` of an identity provider's token.
    */
   readonly notAfterMs?: number;
 }
 
-/** A session to create. Without a `subject` it is anonymous; `subject: undefined` is refused. */
+/**
+ * The options of `create`. Without a `subject` key, the session is anonymous. An explicit
+ * `subject: undefined` is an error unless `anonymous` is `true`.
+ */
 export interface CreateOptions extends GivenOwner, CreateDetails {}
 
-/** The facts of a session to create besides its owner. */
+/** The properties of a new session, apart from its subject. */
 export interface CreateDetails extends RequestOptions, AuthenticationFacts, LifetimeOptions {
-  /** The name of a configured policy. @default "default" */
+  /** The name of a policy in the authority's configuration. Defaults to `"default"`. */
   readonly policy?: string;
-  /** The application that asks. */
+  /**
+   * The application that the session is for, at most 128 bytes. Validations can require it with
+   * `audienceClientIds`.
+   */
   readonly clientId?: string;
+  /** The device that the user logged in from. */
   readonly device?: DeviceOptions;
-  /** The service and instance that create it. @default the client's name and instance */
+  /**
+   * The service and process that create the session, at most 128 bytes. Defaults to the client's
+   * `clientName` and `instanceId`, joined by a slash.
+   */
   readonly origin?: string;
-  /** Small facts of the application, at most 8 KiB in total. */
+  /** The application's own keys and values: at most 64 attributes and 8 KiB in total. */
   readonly attributes?: Readonly<Record<string, string>>;
-  /** The party that acts for the subject. */
+  /** The party acting on the subject's behalf, such as a support agent, at most 256 bytes. */
   readonly actor?: string;
 }
 
 /**
- * The device that a session lives on. A value of a request's header may be null, as a header
- * that is not there is.
+ * The device to record in a session. `null` counts as absent, so you can pass the value of a
+ * missing header directly.
  */
 export interface DeviceOptions {
   /** A stable identifier of the device, at most 128 bytes. */
   readonly id?: string | null;
-  /** A name for people. Of a longer one the first 256 bytes are kept. */
+  /** A human-readable name. It is truncated to 256 bytes. */
   readonly name?: string | null;
-  /** The address of the device. One of more than 64 bytes is none: a chain of proxies names many. */
+  /**
+   * The device's IP address. A value longer than 64 bytes, such as a whole `X-Forwarded-For` chain,
+   * is dropped.
+   */
   readonly ipAddress?: string | null;
-  /** The user agent. Of a longer one the first 512 bytes are kept, and compared. */
+  /** The device's `User-Agent` header. Only the first 512 bytes are stored and compared. */
   readonly userAgent?: string | null;
 }
 
-/** The page of sessions to list. */
+/** The options of `list`. */
 export interface ListOptions {
-  /** The number of sessions on a page, at most 500. @default 50 */
+  /** The maximum number of sessions per page, up to 500. Defaults to 50. */
   readonly pageSize?: number;
-  /** The `nextPageToken` of the page before. */
+  /** The `nextPageToken` of the previous page. Omit it for the first page. */
   readonly pageToken?: string;
-  /** Only those on this device. Given and missing, it is refused: without it all are listed. */
+  /** Lists only the sessions of this device. An explicit `undefined` is an error. */
   readonly deviceId?: string;
+  /** Cancels the call, which then rejects with the reason `cancelled`. */
   readonly signal?: AbortSignal;
 }
 
-/** The session to read. */
+/** The options of `get` and `history`. */
 export interface GetOptions extends OwnerCondition {
-  /** Only the attributes with these keys, 1 to 64, and those of `prefix`. @default all */
+  /**
+   * Returns only the attributes with these 1 to 64 keys, plus any that match `prefix`. Without
+   * either option, all attributes are returned.
+   */
   readonly keys?: readonly string[];
-  /** Only the attributes whose keys begin so, such as `"ui_state/"`, and those of `keys`. */
+  /**
+   * Returns only the attributes whose keys start with this prefix, such as `"ui_state/"`, plus any
+   * listed in `keys`.
+   */
   readonly prefix?: string;
+  /** Cancels the call, which then rejects with the reason `cancelled`. */
   readonly signal?: AbortSignal;
 }
 
-/** The state that a recovered session begins with. */
+/** The options of `recover`. */
 export interface RecoverOptions extends RequestOptions {
   /**
-   * A version of the session's `history`, whose attributes are restored. One that is not kept fails
-   * as `invalid-field` and spends nothing. @default the last
+   * The version from the session's `history` whose attributes the new session gets. If that version
+   * is no longer stored, the call fails with `invalid-field` and the recovery token stays usable.
+   * Defaults to the latest attributes.
    */
   readonly restoreVersion?: number;
 }
 
-/** A change of a session's attributes. */
+/** The options of `update`. */
 export interface UpdateOptions extends RequestOptions, OwnerCondition {
+  /**
+   * The attributes to add or overwrite. A session holds at most 64 attributes and 8 KiB in total.
+   */
   readonly set?: Readonly<Record<string, string>>;
+  /** The keys of up to 64 attributes to remove. A key must not also be in `set`. */
   readonly remove?: readonly string[];
   /**
-   * The version that the session must have; otherwise the call fails as `version-conflict`.
-   * An explicit `undefined` checks nothing and logs a warning.
+   * Makes the update a compare-and-set: it fails with `version-conflict` unless the session has
+   * this version. An explicit `undefined` skips the check and logs one warning per client.
    */
   readonly expectedVersion?: number | undefined;
-  /** True if every cache must forget what it holds of the session. @default false */
+  /**
+   * Whether every cache must drop the session's old attributes within the staleness bound.
+   * Otherwise, other services can keep serving them until they next fetch the session. Defaults to
+   * `false`, except in the `update` method of the web adapters.
+   */
   readonly invalidateCaches?: boolean;
 }
 
 /**
- * The reason to replace a token, and facts to raise with it. Policy, lifetime and device are those
- * of the new session that `bindSubject` makes, and are only taken with it.
+ * The options of `rotate`. `policy`, `device` and the lifetime options apply to the new session
+ * that `bindSubject` creates, and are allowed only together with it. A `periodic` rotation accepts
+ * neither `bindSubject` nor authentication data.
  */
 export interface RotateOptions extends RequestOptions, AuthenticationFacts, LifetimeOptions {
+  /** The reason for the rotation, which decides whether the old token gets a grace period. */
   readonly trigger: RotationTrigger;
   /**
-   * Binds an anonymous session to this subject, 1 to 256 bytes: a new session with a new id.
-   * Given and missing, it is refused: the session would stay anonymous.
+   * Logs an anonymous session in as this subject, 1 to 256 bytes. The result is a new session with
+   * a new id. An explicit `undefined` is an error, because the session would stay anonymous.
    */
   readonly bindSubject?: string;
   /**
-   * The name of a configured policy.
-   *
-   * @default the one that the anonymous session's policy names for logins, or that policy itself
+   * The policy of the new session. Defaults to the login policy that the anonymous session's policy
+   * names, or else to the anonymous session's own policy.
    */
   readonly policy?: string;
-  /** The device that the login came from. @default the anonymous session's */
+  /** The device that the user logged in from. Defaults to the anonymous session's device. */
   readonly device?: DeviceOptions;
 }
 
-/** The reason for ending sessions, and how far that must reach before the call returns. */
+/** The options that all revocations share. */
 export interface RevocationOptions extends RequestOptions {
+  /** The reason to record for the revocation. Defaults to `"unspecified"`. */
   readonly reason?: RevocationReason;
+  /** The kind of party that initiated the revocation. Defaults to `"unspecified"`. */
   readonly initiatingEntity?: InitiatingEntity;
-  /** A sentence for the record, at most 512 bytes, never shown to the user. */
+  /** A note for the audit trail, at most 512 bytes. It is never shown to the user. */
   readonly reasonAdmin?: string;
-  /** A sentence for the user, at most 512 bytes. */
+  /** A message for the user, at most 512 bytes. */
   readonly reasonUser?: string;
   /**
-   * The reach that the revocation should have when the call returns. `achieved` in the result says
-   * how far it got by the deadline, and never more.
-   *
-   * @default "committed"
+   * How far the revocation should spread before the call returns. Check `achieved` in the result,
+   * because the call can return with a lower level at its deadline. Defaults to `"committed"`.
    */
   readonly propagation?: Propagation;
 }
 
-/** The reason for ending a session, and whose it must be. */
+/** The options of `revoke`. */
 export interface RevokeOptions extends RevocationOptions, OwnerCondition {}
 
-/** The session to end: named by its id or by any token of it, or a `Session` or `CreatedSession`. */
-export type RevokeTarget = { readonly sessionId: string } | { readonly token: TokenLike };
+/**
+ * The session to revoke, named by its id or by one of its tokens. You can also pass a
+ * {@link Session}, or the result of `create`, `rotate`, `recover` or `exchange`.
+ */
+export type RevokeTarget =
+  | {
+      /** The id of the session to revoke. */
+      readonly sessionId: string;
+    }
+  | {
+      /** A token of the session to revoke. */
+      readonly token: TokenLike;
+    };
 
-/** The sessions of a subject to end: all, all but one, or those of one device. */
+/** The options of `revokeSubject`. Pass at most one of `exceptSessionId` and `deviceId`. */
 export interface RevokeSubjectOptions extends RevocationOptions {
-  /** The session to exempt. An explicit `undefined` exempts none and logs a warning. */
+  /**
+   * A live session of the subject to exempt, usually the current one. An explicit `undefined`
+   * exempts no session and logs one warning per client.
+   */
   readonly exceptSessionId?: string | undefined;
-  /** Only the sessions of this device. An explicit `undefined` is refused. */
+  /** Revokes only the sessions of this device. An explicit `undefined` is an error. */
   readonly deviceId?: string;
 }
 
 /**
- * The sessions of the tenant to end: all, or those that meet every option given. An option that is
- * given and missing is refused: without it all of them end.
+ * The options of `revokeTenant`. A session is revoked if it matches all the filters. An explicit
+ * `undefined` for a filter or for `dryRun` is an error, because ignoring it could revoke all of the
+ * tenant's sessions.
  */
 export interface RevokeTenantOptions extends RevocationOptions {
-  /** Only those of this client. */
+  /** Revokes only the sessions that were created with this client id. */
   readonly clientId?: string;
-  /** Only those created before this instant, in ms since the Unix epoch. Not in the future. */
+  /**
+   * Revokes only the sessions created before this time, in milliseconds since the Unix epoch. It
+   * must not be in the future.
+   */
   readonly createdBeforeMs?: number;
-  /** True: they are only counted. */
+  /** If `true`, counts the matching sessions without revoking them. Defaults to `false`. */
   readonly dryRun?: boolean;
 }

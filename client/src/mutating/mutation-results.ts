@@ -2,103 +2,179 @@ import type { Revision } from "../base/revision.js";
 import type { Propagation, Session, SessionEnd, ValidationOutcome } from "../base/session.js";
 import type { Token } from "../base/token.js";
 
-/** A session that was created. */
+/** A new session and its tokens. */
 export interface CreatedSession {
+  /** The new session. */
   readonly session: Session;
-  /** The token, shown here and never again. */
+  /** The session's token. It cannot be read from the authority later. */
   readonly token: Token;
-  /** Undefined if the policy does not allow recovery. */
+  /** The token for `recover`, or `undefined` if the session's policy does not allow recovery. */
   readonly recoveryToken: Token | undefined;
-  /** The sessions that were ended to keep the subject within its limit. */
+  /** The ids of the sessions that were revoked to keep the subject within its session limit. */
   readonly evicted: readonly string[];
-  /** The revision of the creation. Pass it as `minRevision` to get an answer at least this new. */
+  /**
+   * The log revision at the creation. Pass it as `minRevision` to get a validation that is at least
+   * this recent.
+   */
   readonly revision: Revision | undefined;
 }
 
 /** A page of live sessions, oldest first. */
 export interface SessionPage {
+  /** The sessions on this page. */
   readonly sessions: readonly Session[];
-  /** Undefined on the last page. */
+  /** The `pageToken` for the next page, or `undefined` on the last page. */
   readonly nextPageToken: string | undefined;
 }
 
-/** The session after an update. */
+/** The result of `update`. */
 export interface UpdatedSession {
+  /** The session after the update. */
   readonly session: Session;
+  /**
+   * The log revision of the change. Pass it as `minRevision` to get a validation that is at least
+   * this recent.
+   */
   readonly revision: Revision | undefined;
 }
 
-/** The new token, or the reason there is none. */
+/** The result of `rotate`: the new token, or the reason why the presented token is not valid. */
 export type Rotation =
   | {
+      /** The token was replaced. */
       readonly kind: "rotated";
+      /**
+       * The session after the rotation. It has a new id if `bindSubject` logged an anonymous
+       * session in.
+       */
       readonly session: Session;
+      /** The new token. */
       readonly token: Token;
+      /** The new recovery token, or `undefined` if the session's policy does not allow recovery. */
       readonly recoveryToken: Token | undefined;
-      /** The time that the presented token stays valid, in ms; 0 for all triggers but `periodic`. */
+      /**
+       * How much longer the old token stays valid, in milliseconds. It is 0 unless the trigger is
+       * `periodic`.
+       */
       readonly previousValidForMs: number;
+      /**
+       * The log revision of the change. Pass it as `minRevision` to get a validation that is at
+       * least this recent.
+       */
       readonly revision: Revision | undefined;
     }
   | {
+      /** The presented token is not valid, and no new token was issued. */
       readonly kind: "invalid";
+      /** Why the presented token is not valid. */
       readonly outcome: Exclude<ValidationOutcome, "valid">;
+      /** When and why the session ended, if it has. */
       readonly ended?: SessionEnd;
     };
 
-/** The recovered session, or the reason there is none. */
+/** The result of `recover`: the new session, or the reason why none was created. */
 export type Recovery =
   | ({
+      /** A new session continues the expired one. */
       readonly kind: "recovered";
-      /** The `restoreVersion` that was applied. An authority of before applies none. */
+      /**
+       * The `restoreVersion` that was applied. It is absent if none was requested, or if the
+       * authority is too old to support it.
+       */
       readonly restoredVersion?: number;
     } & CreatedSession)
-  /** The session has not ended, so there is nothing to recover: its own token works. */
-  | { readonly kind: "live" }
   | {
+      /** The session has not expired, so it needs no recovery and its own token still works. */
+      readonly kind: "live";
+    }
+  | {
+      /** The recovery token is not valid. */
       readonly kind: "invalid";
-      /** `rotated`: the session was recovered a moment ago. */
+      /**
+       * Why the recovery failed. `expired-idle` means that the recovery window has closed, and
+       * `rotated` that another request has just recovered the session.
+       */
       readonly outcome: Exclude<ValidationOutcome, "valid">;
+      /** When and why the session ended, if it has. */
       readonly ended?: SessionEnd;
     };
 
-/** The first token of an imported session, or the reason there is none. `rotated`: it was handed out. */
+/**
+ * The result of `exchange`: the first token of an imported session, or the reason why none was
+ * issued. The outcome `rotated` means that the old id has already been exchanged.
+ */
 export type Exchange =
-  | ({ readonly kind: "exchanged" } & Pick<CreatedSession, "session" | "token" | "recoveryToken">)
+  | ({
+      /** The old id was exchanged for a token. */
+      readonly kind: "exchanged";
+    } & Pick<CreatedSession, "session" | "token" | "recoveryToken">)
   | Extract<Rotation, { kind: "invalid" }>;
 
-/** The result of a revocation. */
+/** The result of `revoke`. */
 export interface Revocation {
-  /** True if there is such a session. */
+  /** Whether the session exists and belongs to the expected tenant and subject. */
   readonly found: boolean;
+  /** Whether the session had been revoked before this call. */
   readonly alreadyRevoked: boolean;
+  /** The position of the revocation in the log, if it has one. */
   readonly revision: Revision | undefined;
-  /** The extent that was confirmed, never more. */
+  /**
+   * How far the revocation was confirmed to have spread. It can be less than the requested
+   * `propagation`.
+   */
   readonly achieved: Propagation;
-  /** The time after which no cache can accept the session, in ms. */
+  /**
+   * The time after which no cache can accept the session, in milliseconds. It is `Infinity` if the
+   * Redis configuration allows no bound.
+   */
   readonly effectiveWithinMs: number;
-  /** The session that the named one had been recovered as: it has ended in its place. */
+  /**
+   * If the named session had been recovered: the id of the session that continued it, which this
+   * call revoked instead.
+   */
   readonly recoveredAs?: string | undefined;
 }
 
-/** The result of the revocation of a subject's sessions. */
+/** The result of `revokeSubject`. */
 export interface SubjectRevocation {
+  /** The approximate number of sessions that were revoked. */
   readonly revokedCountEstimate: number;
+  /** The position of the revocation in the log, if it has one. */
   readonly revision: Revision | undefined;
+  /**
+   * How far the revocation was confirmed to have spread. It can be less than the requested
+   * `propagation`.
+   */
   readonly achieved: Propagation;
+  /**
+   * The time after which no cache can accept the revoked sessions, in milliseconds. It is
+   * `Infinity` if the Redis configuration allows no bound.
+   */
   readonly effectiveWithinMs: number;
 }
 
-/** The result of the revocation of a tenant's sessions. A dry run has the first two alone. */
+/**
+ * The result of `revokeTenant`. After a dry run, only `matchedEstimate` and `sampled` are
+ * meaningful.
+ */
 export interface TenantRevocation {
-  /** About how many sessions ended, or would end. */
+  /** The approximate number of sessions that were revoked, or that would be in a dry run. */
   readonly matchedEstimate: number;
   /**
-   * True of a dry run that had too many sessions to look at each. The number is an estimate from
-   * some of them, and 0 means few or none.
+   * Whether a dry run estimated the count from a sample, because there were too many sessions to
+   * check each. An estimate of 0 then means few or none.
    */
   readonly sampled: boolean;
-  /** One revision for each partition. */
+  /** The position of the revocation in each partition's log. */
   readonly revisions: readonly Revision[];
+  /**
+   * How far the revocation was confirmed to have spread. It can be less than the requested
+   * `propagation`.
+   */
   readonly achieved: Propagation;
+  /**
+   * The time after which no cache can accept the revoked sessions, in milliseconds. It is
+   * `Infinity` if the Redis configuration allows no bound.
+   */
   readonly effectiveWithinMs: number;
 }

@@ -1,34 +1,44 @@
 import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
 
-/** The owner of a session to create: a subject, or, said in so many words, nobody. */
+/** The owner of a new session: either a subject, or `anonymous: true`. */
 export type SessionOwner =
   | {
-      /** The subject that the session is for, 1 to 256 bytes. */
+      /** The user that the session belongs to, 1 to 256 bytes. */
       readonly subject: string;
+      /** Must be `false` or omitted if there is a subject. */
       readonly anonymous?: false;
     }
   | {
+      /** Must be omitted for an anonymous session. */
       readonly subject?: undefined;
-      /** True: the session is nobody's until a rotation binds it to a subject. */
+      /** Creates an anonymous session, which `rotate` can later bind to a subject. */
       readonly anonymous: true;
     };
 
 /**
- * The owner that a session must have. Another's session is answered as one that does not
- * exist, so that a page where users end sessions by their ids ends nobody else's.
+ * Restricts a call to sessions of one owner. Any other session is treated as not found. Use it when
+ * the session id comes from a user, so that users cannot read or revoke each other's sessions.
  */
 export interface OwnerCondition {
-  /** The subject that the session must be for, 1 to 256 bytes. @default any of the tenant's */
+  /**
+   * The subject that the session must belong to, 1 to 256 bytes. By default, any session of the
+   * tenant matches. An explicit `undefined` is an error.
+   */
   readonly subject?: string;
-  /** True: the session must be anonymous. Not with `subject`. @default false */
+  /** If `true`, the session must be anonymous. It cannot be combined with `subject`. */
   readonly anonymous?: boolean;
 }
 
-/** The owner of a session to create, as a caller passes it. */
+/** The owner of a new session, as passed to `create`. */
 export interface GivenOwner {
-  /** The subject that the session is for, 1 to 256 bytes. @default none: it is anonymous */
+  /**
+   * The user that the session belongs to, 1 to 256 bytes. Omit it to create an anonymous session.
+   */
   readonly subject?: string | undefined;
-  /** True: the session is anonymous until a rotation binds it to a subject. Not with `subject`. */
+  /**
+   * If `true`, the session is anonymous until `rotate` binds it to a subject. It cannot be combined
+   * with `subject`.
+   */
   readonly anonymous?: boolean;
 }
 

@@ -35,113 +35,104 @@ import { readArgument, readOptions, nested, type Shape } from "./read-options.js
 /** This library's version, as the authority's operators see it. */
 export const SDK_VERSION = "0.2.0";
 
-/** The options of a client. */
+/** The options of {@link createSessionClient}. */
 export interface SessionClientOptions {
   /**
-   * The authority's address: any gRPC name, such as `dns:///authority.internal:7443`
-   * or `ipv4:10.0.0.1:7443,10.0.0.2:7443`. Calls go to all addresses in turn.
+   * The authority's address as a gRPC name, such as `dns:///authority.internal:7443` or
+   * `ipv4:10.0.0.1:7443,10.0.0.2:7443`. Calls are spread round-robin over all its addresses.
    */
   readonly target: string;
   /**
-   * The address for the revocation stream, if it is another: replicas set apart
-   * for streams, or a path of its own to them. Sync stays with the calls, so that
-   * the promise does not depend on this address.
-   *
-   * @default target
+   * A separate address for the watch stream, such as authority instances reserved for streams.
+   * Syncs still go to `target`, so the staleness bound does not depend on this address. Defaults to
+   * `target`.
    */
   readonly watchTarget?: string;
   /**
-   * The certificates for TLS, or `plaintext`, which sends tokens in clear and is
-   * for loopback.
-   *
-   * @default TLS with the certificates the system trusts
+   * The TLS certificates, or `"plaintext"`, which sends tokens unencrypted and is meant for
+   * loopback only. Defaults to TLS with the system's trusted root certificates.
    */
   readonly credentials?: ClientCredentials;
   /**
-   * This service's key, 43 to 128 characters, for an authority that does not see its
-   * certificate. A function is asked for each call, so that the key can be changed
-   * while the service runs. Surrounding white space and a byte-order mark are ignored. Never logged.
+   * The key that identifies this service if the authority does not see its client certificate: 43
+   * to 128 printable ASCII characters. Surrounding white space and a byte-order mark are ignored,
+   * and the key is never logged. By default, no key is sent.
    *
-   * @default none: the client certificate says who calls
+   * To change the key without a restart, pass a synchronous function, which the SDK calls for each
+   * request. If the function throws or returns no usable key, the request is sent without one. If
+   * the authority then rejects it, the `caller-unknown` error says that no key was sent.
    */
   readonly serviceKey?: ServiceKey;
-  /** The tenant whose sessions this service validates, 1 to 128 bytes. Give it or `tenantIds`. */
+  /** The tenant that this client serves, 1 to 128 bytes. Pass either this or `tenantIds`. */
   readonly tenantId?: string;
   /**
-   * The tenants of a service that has several: 1 to 64, or `"*"` for all that the authority
-   * lets this caller see. They share one stream, one Sync and the bounds of memory.
+   * The tenants of a client that serves several: a list of 1 to 64 ids, or `"*"` for all tenants
+   * that this service has access to. They share one watch stream, one Sync loop and one cache. Pass
+   * either this or `tenantId`.
    */
   readonly tenantIds?: Tenants;
-  /** The name of this service, for operators, 1 to 128 bytes. */
+  /** The name that operators see for this service, 1 to 128 bytes. */
   readonly clientName: string;
-  /**
-   * The name of this process of the service, for operators, 1 to 128 bytes.
-   *
-   * @default a random id
-   */
+  /** The name that operators see for this process, 1 to 128 bytes. Defaults to a random id. */
   readonly instanceId?: string;
   /**
-   * The longest time that a revoked session may be accepted from memory here, in
-   * ms, 100 to 60,000. It can only shorten the deployment's own bound L. Smaller means
-   * more Syncs (one each third) and less tolerance of a slow network.
-   *
-   * @default the deployment's
+   * The longest time for which this client's cache may accept a revoked session, from 100 to 60,000
+   * ms. It defaults to the authority's staleness bound and can only shorten it. The client sends a
+   * Sync every third of the bound, so a smaller value means more Syncs and less tolerance of a slow
+   * network.
    */
   readonly maxStalenessMs?: number;
   /**
-   * The number of sessions to keep in memory, 0 to 10,000,000. Each takes about
-   * 1 KB beside its attributes and device, and a record once it is revoked. 0 keeps none.
-   *
-   * @default 100_000
+   * The maximum number of cached sessions, from 0 (no caching) to 10,000,000. Each takes about 1 KB
+   * plus its attributes and device. The same limit applies separately to the records of revoked
+   * sessions. Defaults to 100,000.
    */
   readonly cacheEntriesMax?: number;
   /**
-   * The longest time that any call may take, retries included, in ms, 10 to
-   * 60,000. A validation takes at most half of the staleness bound.
-   *
-   * @default 1_000
+   * The time limit of a call, including retries, from 10 to 60,000 ms. A validation request is also
+   * limited to half of the staleness bound. Defaults to 1,000.
    */
   readonly deadlineMs?: number;
   /**
-   * The interval between reports of uses that were answered from memory, and of
-   * tokens that were refused here for their binding, in ms, 100 to 60,000. A session
-   * within two such intervals of its idle deadline is validated by the authority.
-   *
-   * @default 5_000
+   * How often the client reports activity on cached sessions and locally rejected tokens to the
+   * authority, from 100 to 60,000 ms. A session within two intervals of its idle deadline is
+   * validated by the authority instead of the cache. Defaults to 5,000.
    */
   readonly touchFlushMs?: number;
   /**
-   * The time for which a followed connection goes on while nobody can say if its session
-   * lives, in ms, 1,000 to 86,400,000. A revocation during it is heard of at its end at the latest.
-   *
-   * @default 30_000
+   * How long a followed connection stays open while the client cannot confirm that its session is
+   * valid, from 1,000 to 86,400,000 ms. A session that is revoked during an outage can stay
+   * connected for that long. Defaults to 30,000.
    */
   readonly followUnprovenMaxMs?: number;
   /**
-   * The number of validations that may wait for the authority at once, 1 to
-   * 100,000. One more answers `unavailable`.
-   *
-   * @default 10_000
+   * The maximum number of validations that may wait for the authority at once, from 1 to 100,000.
+   * Further cache misses return `unavailable` with the reason `too-many-calls`. Defaults to 10,000.
    */
   readonly inFlightMax?: number;
   /**
-   * True if validations that ask the authority at the same time share calls, up to 32 in one. A
-   * validation may then wait 5 ms for another's call; one that is alone never waits.
-   *
-   * @default true
+   * Whether concurrent cache misses are combined into calls of up to 32 tokens. A validation may
+   * then wait up to 5 ms for a batch to form, but a lone validation is sent immediately. Defaults
+   * to `true`.
    */
   readonly batching?: boolean;
-  /** The logger to tell of changes of state, and never of tokens. */
+  /** Receives state changes and warnings, never tokens. By default, the client logs nothing. */
   readonly logger?: Logger;
-  /** The provider to register metrics with. Without it there are none, and `status` has the numbers. */
+  /**
+   * The OpenTelemetry provider for the SDK's metrics. Without it, the same numbers are available
+   * only from `status()`.
+   */
   readonly meterProvider?: MeterProvider;
-  /** The provider of spans for misses and calls. Without it there are none, and no trace is passed on. */
+  /**
+   * The OpenTelemetry provider for spans of cache misses and calls. Without it, the SDK creates no
+   * spans and does not propagate the trace context.
+   */
   readonly tracerProvider?: TracerProvider;
-  /** The source of time, for tests. */
+  /** Replaces the system clock, for tests. */
   readonly clock?: Clock;
-  /** The source of randomness, for tests. */
+  /** Replaces the source of randomness, for tests. */
   readonly randomness?: Randomness;
-  /** The authority itself, for tests. `target` and `credentials` are then unused. */
+  /** Replaces the gRPC connection, for tests. `target` and `credentials` are then ignored. */
   readonly transport?: CustomTransport;
 }
 

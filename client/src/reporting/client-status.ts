@@ -7,61 +7,103 @@ import { partitionFreshness, type Freshness } from "../freshness/freshness.js";
 import type { RevocationWatch } from "../freshness/revocation-watch.js";
 import type { ValidationCounters } from "../validating/validation-counters.js";
 
-/** The state and counters of a client, for health pages and tests. */
+/** A snapshot of a client's state and counters, for health checks and tests. */
 export interface ClientStatus extends Added<{
-  /** The number of tenants whose sessions may be kept, or `"*"` for all there are. */
+  /** The number of tenants whose sessions can be cached, or `"*"` for all tenants. */
   readonly coveredTenants: number | "*";
-  /** The sessions whose ends `onEnded` awaits, and those it has given up for lack of room. */
-  readonly awaitedEnds: { readonly sessions: number; readonly dropped: number };
+  /** The sessions that the client tracks for `onEnded` listeners. */
+  readonly awaitedEnds: {
+    /** The number of sessions that are being tracked. */
+    readonly sessions: number;
+    /**
+     * The number of sessions that were dropped without notification because too many were
+     * tracked.
+     */
+    readonly dropped: number;
+  };
 }> {
+  /** `fresh` if all partitions are fresh, `cold` if all are cold, and `jeopardy` otherwise. */
   readonly state: Freshness;
-  /** The staleness bound as it is known now, in ms. */
+  /** The current staleness bound, in milliseconds. */
   readonly maxStalenessMs: number;
-  /** Empty until the authority has answered. */
+  /** The id of the authority's deployment. It is empty until the first response. */
   readonly deploymentId: string;
+  /** Whether the watch stream is open. */
   readonly isStreaming: boolean;
-  /** The time since the authority was last heard of, in ms. It proves nothing. */
+  /**
+   * The time since the last Sync response or stream message, in milliseconds, or `undefined` before
+   * the first. A small value does not prove that the cache is up to date; use `state` for that.
+   */
   readonly silentForMs: number | undefined;
-  /** The last failure of a Sync or of the stream, also if all is well since. */
+  /** The last failure of a Sync or the watch stream, even if the client has since recovered. */
   readonly lastFailure?: LastFailure | undefined;
+  /** The number of cached sessions. */
   readonly entries: number;
+  /** The number of sessions that the cache remembers as revoked. */
   readonly tombstones: number;
+  /** The number of validations that are waiting for the authority. */
   readonly inFlight: number;
+  /** The number of connections whose session is being watched with `follow`. */
   readonly followers: number;
+  /** The state of each of the 16 partitions of the revocation log. */
   readonly partitions: readonly PartitionStatus[];
+  /** Cache hits, misses, Syncs and other totals since the client was created. */
   readonly counters: StatusCounters;
 }
 
-/** A failure of a call that keeps memory up to date. */
+/** The most recent failure of a Sync or the watch stream. */
 export interface LastFailure extends Pick<NotedFailure, "call" | "cause"> {
-  /** The time since then, in ms. */
+  /** The time since the failure, in milliseconds. */
   readonly ageMs: number;
 }
 
-/** The state of one partition of the log. */
+/** The client's state for one partition of the revocation log. */
 export interface PartitionStatus {
+  /** The partition, from 0 to 15. */
   readonly partition: number;
+  /**
+   * Whether the partition's lease is valid (`fresh`), has expired (`jeopardy`), or the client has
+   * no log position yet (`cold`).
+   */
   readonly state: Freshness;
+  /** The client's position in the partition's log, or `undefined` while the partition is cold. */
   readonly applied: Revision | undefined;
-  /** The age of the lease, in ms; undefined if there is none, infinite after a clock step. */
+  /**
+   * The age of the partition's lease, in milliseconds. It is `undefined` without a lease, and
+   * `Infinity` if the wall clock has jumped back since the lease began.
+   */
   readonly leaseAgeMs: number | undefined;
 }
 
 type RefusalCounter = "refusalsReported" | "refusalsDropped";
 
-/** The numbers of events since the client was made. */
+/** A client's totals since it was created. */
 export interface StatusCounters
   extends
     Readonly<Omit<ValidationCounters, RefusalCounter>>,
     Added<Readonly<Pick<ValidationCounters, RefusalCounter>>> {
+  /** The number of Syncs sent, including those that failed. */
   readonly syncs: number;
+  /** The number of Syncs that failed. */
   readonly syncFailures: number;
+  /** The number of watch streams that were opened. */
   readonly streamsOpened: number;
+  /** The number of watch streams that ended or failed to open. */
   readonly streamsEnded: number;
+  /**
+   * The number of partition resets, by cause. After a reset, the client revalidates the partition's
+   * cached sessions.
+   */
   readonly resets: Readonly<Record<string, number>>;
-  /** Revocations that arrived after the session had been accepted from memory (S-14). */
+  /**
+   * The number of sessions that the cache accepted after their revocation, before the revocation
+   * event arrived.
+   */
   readonly lateAccepts: number;
-  /** The longest time between the two, in ms, by wall clocks. */
+  /**
+   * The longest time from a revocation to such a late cache hit, in milliseconds. It compares the
+   * wall clocks of the session store and this machine, so it includes their skew.
+   */
   readonly lateAcceptAgeMaxMs: number;
 }
 

@@ -9,21 +9,28 @@ import {
   status,
 } from "@grpc/grpc-js";
 
-/** Certificates by which the client knows the authority, and by which it identifies itself. */
+/**
+ * The certificates with which the client verifies the authority and, for mutual TLS, identifies
+ * itself.
+ */
 export interface TlsCredentials {
-  /** PEM certificates to trust instead of the system's. */
+  /** The PEM root certificates to trust instead of the system's. */
   readonly rootCertificates?: Buffer;
-  /** PEM key and certificate chain of this service, for mutual TLS. Both or neither. */
+  /** This service's PEM private key, for mutual TLS. It requires `certificateChain`. */
   readonly privateKey?: Buffer;
+  /** This service's PEM certificate chain, for mutual TLS. It requires `privateKey`. */
   readonly certificateChain?: Buffer;
 }
 
-/** Certificates for TLS, or `plaintext`, which is for loopback: tokens travel in clear. */
+/**
+ * TLS certificates, or `"plaintext"`, which sends tokens unencrypted and is meant for loopback
+ * only.
+ */
 export type ClientCredentials = "plaintext" | TlsCredentials;
 
 /**
- * A service's own key, or a function that returns it at once and is asked for each call. An async
- * function is refused: keep what it brings, and return that.
+ * A key that identifies a service, or a synchronous function that returns the key for each request.
+ * An async function is rejected: fetch the key in the background and return the stored value.
  */
 export type ServiceKey = string | (() => string);
 

@@ -18,18 +18,29 @@ const NEWER_METHODS = [
 type NewerMethod = (typeof NEWER_METHODS)[number];
 
 /**
- * A transport that a program supplies. It has one of two shapes:
+ * A replacement for the SDK's gRPC connection, for tests. Its promises must reject only with a
+ * {@link SessionAuthorityError}.
  *
- * - Current: it has the methods `reportRefusals`, `history`, `recover`, `exchange`, `revokeImported`
- *   and `revokeTenant`, and `get` receives `{ sessionId, tenantId, subject, keys, prefix }`.
- * - Older: it has none of these methods, and `get` receives the session id. A call that needs a
- *   newer method or option fails as `not-implemented` and is not sent.
+ * Implement all of `reportRefusals`, `history`, `recover`, `exchange`, `revokeImported` and
+ * `revokeTenant`. A transport written for the first release has none of these six methods. It still
+ * works, with these restrictions:
  *
- * Every promise rejects with a `SessionAuthorityError` and nothing else.
+ * - Calls that need a newer feature fail with `not-implemented` and are not sent. That covers the
+ *   newer methods, the owner conditions `subject` and `anonymous`, `keys`, `prefix`, the lifetime
+ *   options, and `policy` or `device` in `rotate`. A web adapter's login from an anonymous session
+ *   is such a call.
+ * - `validateAnyTenant` returns `unavailable` on a client with several tenants.
+ * - Locally rejected tokens are not reported, and `onEnded` reports revocations but not expiry.
+ * - Before `update` or `revoke` by id, the SDK calls `get` to check the session's tenant. If `get`
+ *   is only a stub, the change is sent unchecked. Calls by token are not checked for the tenant.
  */
 export interface CustomTransport
   extends Omit<Transport, NewerMethod | "get">, Added<Pick<Transport, NewerMethod>> {
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- no other type lets programs of both shapes implement and call it
+  /**
+   * Reads a session. `call` is `{ sessionId, tenantId, subject, keys, prefix }`, or only the session
+   * id if the transport has none of the six newer methods.
+   */
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- only `any` compiles with both the current and the older signature
   get(call: any, options: CallOptions): Promise<Session>;
 }
 

@@ -300,40 +300,60 @@ export interface WatchStream {
 }
 
 /**
- * The authority, as this library sees it: its own types, promises and one
- * error class.
+ * The SDK's interface to the authority, in the SDK's own types instead of protobuf messages.
  *
- * Every promise rejects with a `SessionAuthorityError` and nothing else. An
- * implementation retries a call that failed as UNAVAILABLE, with the same
- * request id and within the deadline, at another replica if there is one. It
- * retries nothing else.
+ * Promises reject only with a `SessionAuthorityError`. An implementation retries only calls that
+ * failed with UNAVAILABLE, using the same request id, within the deadline, and on another authority
+ * instance if there is one.
  */
 export interface Transport {
+  /** Validates one token or one followed session. */
   validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply>;
-  /** Asks up to 256 requests, without retries. Where it is missing, each is asked alone. */
+  /**
+   * Validates up to 256 tokens in one call, without retries. If a transport lacks this method, the
+   * SDK calls `validate` for each token.
+   */
   validateBatch?(calls: readonly ValidateCall[], options: CallOptions): Promise<BatchReply>;
-  /** Reports uses, at most 1,000. Returns their outcomes in the same order. */
+  /** Reports activity on up to 1,000 sessions. Returns their outcomes in the same order. */
   touch(uses: readonly SessionUse[], options: CallOptions): Promise<readonly ValidationOutcome[]>;
-  /** Reports refusals. A repeat counts them again. */
+  /**
+   * Reports validations that the SDK rejected locally. It is not idempotent: a retry counts them
+   * again.
+   */
   reportRefusals(call: ReportCall, options: CallOptions): Promise<void>;
+  /** Creates a session. */
   create(call: CreateCall, options: CallOptions): Promise<CreateReply>;
   get(call: GetCall, options: CallOptions): Promise<Session>;
+  /** Reads earlier versions of a session's attributes, newest first. */
   history(call: GetCall, options: CallOptions): Promise<readonly AttributeVersion[]>;
+  /** Returns one page of a subject's live sessions. */
   list(call: ListCall, options: CallOptions): Promise<ListReply>;
+  /** Changes a session's attributes. */
   update(call: UpdateCall, options: CallOptions): Promise<UpdateReply>;
+  /** Replaces a session's token. */
   rotate(call: RotateCall, options: CallOptions): Promise<RotateReply>;
+  /** Continues a session that expired through inactivity as a new session. */
   recover(call: RecoverCall, options: CallOptions): Promise<RecoverReply>;
+  /** Issues the first token of an imported session. Resolves with `undefined` for an unknown id. */
   exchange(call: ForeignCall, options: CallOptions): Promise<ForeignReply<RotateReply>>;
+  /** Revokes an imported session by its old id. Resolves with `undefined` for an unknown id. */
   revokeImported(call: ForeignCall, options: CallOptions): Promise<ForeignReply<RevokeReply>>;
+  /** Revokes one session. */
   revoke(call: RevokeCall, options: CallOptions): Promise<RevokeReply>;
+  /** Revokes a subject's sessions. */
   revokeSubject(call: RevokeSubjectCall, options: CallOptions): Promise<RevokeSubjectReply>;
+  /** Revokes a tenant's sessions, or counts them in a dry run. */
   revokeTenant(call: RevokeTenantCall, options: CallOptions): Promise<RevokeTenantReply>;
-  /** Asks for a Sync, without retries: the caller asks again, and counts the lease from then. */
+  /**
+   * Sends one Sync without retries. The SDK retries by itself, because a lease counts from the time
+   * at which the successful request was sent.
+   */
   sync(call: SyncCall, options: CallOptions): Promise<SyncReply>;
+  /** Opens the watch stream, and passes its messages and its end to `listener`. */
   watch(call: WatchCall, listener: WatchListener): WatchStream;
-  /** Opens the connection for calls before the first is made, and does not wait for it. */
+  /** Starts connecting in the background, so that the first call does not wait for a handshake. */
   connect?(): void;
-  /** Closes the transport. Calls in flight reject. */
+  /** Closes the transport. Calls that are in flight reject. */
   close(): void;
 }
 

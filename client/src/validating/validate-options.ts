@@ -1,62 +1,88 @@
 import type { Revision } from "../base/revision.js";
 
 /**
- * The client that presented the token, compared with the session's device as its policy says.
- * Null is a header that the request does not have, the same as absent; so is what is no text,
- * such as the list that a parameter sent twice becomes, and an address of more than 64 bytes.
+ * The device data of the request that presented the token. It is compared with the session's device
+ * according to the session's policy.
+ *
+ * These values come from the request, so they never cause an error. A value that is not a string,
+ * such as `null` or the array from a repeated parameter, counts as absent, and an absent value
+ * never matches.
  */
 export interface PresentedBinding {
+  /** The request's IP address. A value longer than 64 bytes counts as absent. */
   readonly ipAddress?: string | null;
+  /** The request's `User-Agent` header. Only the first 512 bytes are compared. */
   readonly userAgent?: string | null;
+  /** The request's device id. */
   readonly deviceId?: string | null;
 }
 
-/** Requirements on a session beyond being alive. All must hold; a fact that is unknown does not. */
+/**
+ * Requirements on how the user authenticated. A session must meet all of them, and fails a
+ * requirement if it lacks the data to check it.
+ */
 export interface Requirements {
-  /** The least authenticator assurance level, 0 to 3. */
+  /**
+   * The minimum authenticator assurance level, from 0 to 3. A session below it is
+   * `insufficient-aal`.
+   */
   readonly minAal?: number;
-  /** The greatest age of the authentication, in ms. */
+  /**
+   * The maximum time since the user authenticated, in milliseconds. An older session is
+   * `authentication-too-old`.
+   */
   readonly maxAuthAgeMs?: number;
-  /** Methods that must all have been used, as in RFC 8176. */
+  /**
+   * Up to 16 authentication methods (RFC 8176) that must all have been used. A session that lacks
+   * one is `insufficient-aal`.
+   */
   readonly requiredAmr?: readonly string[];
 }
 
 /**
- * Conditions that a validation checks beyond the token, at every hit and every answer. A call
- * without `requirements` has none; a requirement, or an audience, that is given and missing is
- * refused, because nothing would be checked.
+ * Additional checks on the session, which the SDK evaluates on every validation, including cache
+ * hits. Omit a check that you do not need: an explicit `undefined` for a single requirement or for
+ * `audienceClientIds` is an error, because it would silently check nothing.
  */
 export interface Conditions {
-  /** The clients, at least one, of which the session must be; otherwise it is `not-found`. */
+  /**
+   * The client ids to accept, 1 to 1,024 of them. A session that was created with any other client
+   * id is `not-found`.
+   */
   readonly audienceClientIds?: readonly string[];
+  /** The request's device data. If it is omitted, the binding is not checked. */
   readonly binding?: PresentedBinding;
+  /** Requirements on the strength and age of the user's authentication. */
   readonly requirements?: Requirements;
 }
 
-/** The options of a validation. */
+/** The options of `validate` and `peek`. */
 export interface ValidateOptions extends Conditions {
   /**
-   * The tenant that the session must be of, one of the client's; otherwise it is `not-found`.
-   *
-   * @default the client's, if it has only one
+   * The tenant that the session must belong to; a session of another tenant is `not-found`. It must
+   * be one of the client's tenants, and is required if the client serves several.
    */
   readonly tenantId?: string;
   /**
-   * True if this counts as a use of the session.
-   *
-   * @default true
+   * Whether the validation counts as activity and so extends the session's idle deadline. Defaults
+   * to `true`.
    */
   readonly touch?: boolean;
-  /** The least revision of the answer: one that some other call returned. */
+  /**
+   * A revision that another call returned for this session. The result is at least that recent,
+   * which lets one service read another's write.
+   */
   readonly minRevision?: Revision;
   /**
-   * The greatest age of an answer from memory that this call accepts if the
-   * authority cannot be asked, in ms, up to 30,000. Such answers are of kind
-   * `stale`, are counted, and are visible to the authority's operators.
-   *
-   * @default 0: never
+   * If the authority is unreachable or overloaded, accepts a cached session that was last confirmed
+   * up to this many milliseconds ago, at most 30,000. The result then has the kind `stale`, and the
+   * session may have been revoked in the meantime. Stale results are counted and reported to the
+   * authority. Defaults to 0, which disables them.
    */
   readonly maxStaleOnErrorMs?: number;
-  /** Ends this caller's waiting, with `unavailable`, and nobody else's. */
+  /**
+   * Aborts this caller's wait, with the result `unavailable`. Other callers that are waiting for
+   * the same token are not affected.
+   */
   readonly signal?: AbortSignal;
 }

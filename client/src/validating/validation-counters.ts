@@ -2,19 +2,34 @@ import type { FillRefusal } from "../cache/verdict.js";
 
 /** The numbers of answers and reported uses since the client was made. */
 export interface ValidationCounters {
+  /** The number of validations that used a cached session. */
   hits: number;
+  /** The number of validations that needed the authority. */
   misses: number;
-  /** Validations denied from memory, because the session is known to have ended. */
+  /**
+   * The number of validations that the cache rejected because the session is known to have ended.
+   */
   deniedFromMemory: number;
+  /** The number of cache misses that returned `unavailable`. */
   unavailable: number;
+  /** The number of cache misses that returned a `stale` result. */
   staleAccepts: number;
+  /** The number of valid responses that could not be cached, by reason. */
   fillsRefused: Partial<Record<FillRefusal, number>>;
+  /** The number of responses that were discarded as out of date or malformed, by cause. */
   discarded: Partial<Record<"too-old" | "behind" | "unusable", number>>;
+  /** The number of session activity records that were sent to the authority. */
   touchesReported: number;
+  /**
+   * The number of activity records that were lost because the queue was full or the client closed.
+   */
   touchesDropped: number;
-  /** Refusals found here that the authority was told of. */
+  /** The number of locally rejected validations that were reported to the authority. */
   refusalsReported: number;
-  /** Refusals that the authority was not told of: it takes no reports, or was away at the end. */
+  /**
+   * The number of locally rejected validations that were never reported, because the authority does
+   * not accept reports or was unreachable when the client closed.
+   */
   refusalsDropped: number;
 }
 

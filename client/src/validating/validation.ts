@@ -3,44 +3,66 @@ import type { FailureReason } from "../base/errors.js";
 import type { BindingField, Session, SessionEnd, ValidationOutcome } from "../base/session.js";
 
 /**
- * The answer to one validation.
+ * The result of validating a token.
  *
- * - `valid`: the token may be used. `ageMs` is the greatest age of the proof.
- * - `invalid`: it may not. `rotated` means that a newer token exists: do not
- *   clear the user's cookie on it. `no-token` means that none was given.
- * - `unavailable`: nobody could say. It means neither "valid" nor "logged out":
- *   answer with a 503, not with a redirect to the login page.
- * - `stale`: the authority could not be asked, and the call site prefers an
- *   answer this old to none.
+ * - `valid`: the token is valid. Serve the request.
+ * - `invalid`: the token is not valid. Respond with 401.
+ * - `unavailable`: the token could not be checked. Respond with 503, and do not log the user out.
+ * - `stale`: the token could not be checked, and the call accepted an older cached result through
+ *   `maxStaleOnErrorMs`.
  */
 export type Validation =
   | ValidResult
   | {
+      /** The token is not valid. */
       readonly kind: "invalid";
+      /**
+       * Why the token is not valid. `no-token` means that none was passed. Keep the user's cookie
+       * on `rotated`, because the browser may already have the newer token.
+       */
       readonly outcome: Exclude<ValidationOutcome, "valid"> | "no-token";
+      /** When and why the session ended, if known. */
       readonly ended?: SessionEnd;
     }
   | {
+      /** The token could not be checked. */
       readonly kind: "unavailable";
+      /** Why the token could not be checked. */
       readonly reason: FailureReason;
+      /** The delay that the authority requested before a retry, in milliseconds. */
       readonly retryAfterMs?: number;
     }
-  | { readonly kind: "stale"; readonly session: Session; readonly ageMs: number };
+  | {
+      /** The token could not be checked, and an older cached result was used. */
+      readonly kind: "stale";
+      /** The cached session, which may have been revoked since. */
+      readonly session: Session;
+      /** The time since the session was last confirmed, in milliseconds. */
+      readonly ageMs: number;
+    };
 
-/** The result for a token that may be used. */
+/** The result of validating a valid token. */
 export interface ValidResult extends Added<{
   /**
-   * The time for which others may rely on this answer, in ms from when it was asked for: to the
-   * end of its lease, or of the token if that is sooner. 0 where it may not be kept.
+   * How much longer you may rely on this result, in milliseconds: until the lease ends or the token
+   * expires, whichever comes first. It is 0 if the result must not be cached. A fake result in a
+   * test may omit it.
    */
   readonly holdsForMs: number;
 }> {
+  /** The token is valid. */
   readonly kind: "valid";
+  /** The session. Check that `subject` is not empty before you treat the user as logged in. */
   readonly session: Session;
+  /** Whether the result came from the cache or from a call to the authority. */
   readonly source: "cache" | "authority";
+  /** An upper bound on the time since the authority confirmed this result, in milliseconds. */
   readonly ageMs: number;
-  /** True if the token is a previous one in its grace period: rotate to get the current one. */
+  /**
+   * Whether the token has been rotated and is only valid for its grace period. A periodic `rotate`
+   * with it returns the current token.
+   */
   readonly superseded: boolean;
-  /** The fields of the binding that differ and for which the policy only warns. */
+  /** The binding fields that differ from the session's and whose policy mode is `warn`. */
   readonly bindingWarnings: readonly BindingField[];
 }

@@ -9,7 +9,11 @@ import { isSigned, sign } from "./signatures.js";
  * the signed double-submit token of OWASP's cheat sheet on CSRF.
  */
 
-/** True if a browser says that a page of another origin, and no trusted one, sent the request. */
+/**
+ * Returns `true` if the `Sec-Fetch-Site` or `Origin` header shows that a browser sent the request
+ * from another origin that is not in `trustedOrigins`. `header` must return a request header by its
+ * lower-case name.
+ */
 export function isCrossOrigin(
   header: (name: string) => string | undefined,
   trustedOrigins: readonly string[],
@@ -26,22 +30,31 @@ export function isCrossOrigin(
 /** The kind of the secrets of CSRF tokens. */
 export const csrfSecrets: Kind<readonly string[]> = listOf(bytes(32, 1_024), 1, 4);
 
-/** Tokens that are good for one session: they outlast its rotations, and end with a login. */
+/**
+ * Issues and verifies CSRF tokens that are bound to a session id. They survive token rotations, but
+ * not a login, which changes the session id.
+ */
 export class CsrfTokens {
   readonly #secrets: readonly string[];
 
-  /** Takes 1 to 4 secrets of at least 32 bytes. The first signs, and all are accepted. */
+  /**
+   * Takes 1 to 4 secrets of 32 to 1,024 bytes. The first signs new tokens, and tokens signed with
+   * any of them are accepted. Throws an `InvalidArgumentError` for invalid secrets.
+   */
   constructor(secrets: readonly string[]) {
     this.#secrets = csrfSecrets(secrets, "secrets");
   }
 
-  /** Makes a token. Each differs, so that the length of a compressed page tells nothing (BREACH). */
+  /**
+   * Returns a new CSRF token for the session. Every token is different, which prevents compression
+   * attacks such as BREACH.
+   */
   issue(sessionId: string): string {
     const nonce = randomBytes(12).toString("base64url");
     return `${nonce}.${sign(`csrf ${sessionId} ${nonce}`, this.#secrets[0] ?? "")}`;
   }
 
-  /** True if a value from a request is a token of this session. */
+  /** Returns `true` if `given`, which may be untrusted input, is a CSRF token for this session. */
   verify(sessionId: string, given: unknown): boolean {
     if (typeof given !== "string") return false;
     const [nonce = "", signature = ""] = given.split(".", 2);

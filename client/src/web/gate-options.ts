@@ -19,54 +19,99 @@ import { csrfSecrets } from "./csrf.js";
 import type { ImportedCookie } from "./imported-cookie.js";
 import { COOKIE, type CookieOptions } from "./session-cookies.js";
 
-/** The options of every adapter. `Native` is the request of its framework. */
+/** The options that all web adapters share. `Native` is the framework's request type. */
 export interface GateOptions<Native> {
+  /** The name and attributes of the session cookie. */
   readonly cookie?: CookieOptions;
+  /**
+   * Protection against cross-site request forgery. The request's origin is checked even without
+   * this option.
+   */
   readonly csrf?: CsrfOptions<Native>;
-  /** Replaces the tokens in cookies from time to time. It needs the role `issuer`. @default never */
+  /**
+   * Replaces the token in the session cookie periodically. Requires the `issuer` role. It is off by
+   * default.
+   */
   readonly rotation?: RotationOptions<Native>;
-  /** The old cookie that is exchanged where a request has no token. It needs the role `issuer`. */
+  /**
+   * The cookie of the session store that you are migrating from. If a request has this cookie but
+   * no token, the adapter exchanges it for a token. Requires the `issuer` role.
+   */
   readonly imported?: ImportedCookie;
-  /** The `clientId` of the sessions that are created here. */
+  /** The client id of the sessions that this adapter creates. By default, they have none. */
   readonly clientId?: string;
-  /** Names the tenant of a request, one of the client's. @default the client's only one */
+  /**
+   * Returns the tenant of a request, which must be one of the client's tenants. It is required if
+   * the client serves several.
+   */
   readonly tenantId?: (request: Native) => string;
-  /** Says what the framework does not know of the device, such as its address behind a proxy. */
+  /**
+   * Returns a request's device data, such as its device id or its IP address behind a proxy. The
+   * result overrides the address and user agent that the adapter reads by default.
+   */
   readonly binding?: (request: Native) => PresentedBinding;
   /**
-   * The fate of a request whose token cannot be checked. With `continue` only the routes that
-   * require a session answer 503; the others have none, and `validation` says why. @default "refuse"
+   * What to do with a request whose token cannot be checked. `"refuse"`, the default, responds with
+   * 503 on every route. `"continue"` does so only on routes that require a session; other routes
+   * run without a session and can read the reason from `validation`.
    */
   readonly whenUnavailable?: "refuse" | "continue";
-  /** Is told of failures that no handler sees, such as that of a periodic rotation. @default none */
+  /**
+   * Receives failures that no handler sees, such as a failed periodic rotation. By default, they
+   * are not logged, although a missing `issuer` role always emits a process warning.
+   */
   readonly logger?: Logger;
-  /** The source of time, for tests. */
+  /** Replaces the system clock, for tests. */
   readonly clock?: Clock;
 }
 
-/** The defence against requests of other sites. Their origin is checked without any option. */
+/**
+ * The options for protection against cross-site request forgery (CSRF). The adapter checks the
+ * origin of state-changing requests and WebSocket upgrades even without them.
+ */
 export interface CsrfOptions<Native> {
-  /** Turns on CSRF tokens: 1 to 4 secrets of at least 32 bytes, of which the first signs. */
+  /**
+   * Turns on signed CSRF tokens: 1 to 4 secrets of 32 to 1,024 bytes. The first signs new tokens,
+   * and all are accepted.
+   */
   readonly secrets?: readonly string[];
-  /** Other origins whose pages may send requests, such as `https://app.example.com`. */
+  /**
+   * Up to 256 other origins that may send requests, in lower case, such as
+   * `https://app.example.com`.
+   */
   readonly trustedOrigins?: readonly string[];
-  /** Says that a request has a defence of its own, as the answer of an identity provider has. */
+  /**
+   * Return `true` to skip the CSRF checks for a request that has its own protection, such as an
+   * identity provider's callback.
+   */
   readonly exempt?: (request: Native) => boolean;
 }
 
-/** The periodic rotation of tokens. */
+/** The options for periodic token rotation. */
 export interface RotationOptions<Native> {
-  /** The age at which a token is replaced, in ms: at least 60,000, and longer than any request. */
+  /**
+   * The token age that triggers a rotation, in milliseconds. It must be at least 60,000 and longer
+   * than any request takes.
+   */
   readonly everyMs: number;
-  /** Chooses the requests that rotate: those answered within the policy's grace. @default GET */
+  /**
+   * Selects the requests that may rotate the token. Exclude those whose response can take longer
+   * than the policy's `rotation_grace`. Defaults to GET requests.
+   */
   readonly when?: (request: Native) => boolean;
 }
 
-/** The demands of a route on a session. Without any it has to be valid and have a subject. */
+/**
+ * A route's requirements on the session. An empty rule requires a valid session that is not
+ * anonymous.
+ */
 export interface Rule extends Requirements {
-  /** The clients, at least one, of which the session must be. */
+  /**
+   * The client ids to accept, 1 to 1,024 of them. A session that was created with any other client
+   * id is refused with `wrong-client`.
+   */
   readonly audienceClientIds?: readonly string[];
-  /** True if a visitor's session is enough. @default false */
+  /** Whether an anonymous session satisfies the rule. Defaults to `false`. */
   readonly allowAnonymous?: boolean;
 }
 

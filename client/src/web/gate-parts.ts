@@ -4,18 +4,24 @@ import type { GateOptions } from "./gate-options.js";
 import type { RotationSchedule } from "./rotation-schedule.js";
 import type { SessionCookies } from "./session-cookies.js";
 
-/** A request of any framework, as an adapter describes it. */
+/**
+ * A framework-independent description of a request, which an adapter passes to `SessionGate.open`.
+ */
 export interface GateRequest<Native> {
-  /** The framework's own request, which the functions among the options are called with. */
+  /** The framework's own request object. Option callbacks such as `tenantId` receive it. */
   readonly native: Native;
-  /** The method, in upper case. */
+  /** The HTTP method, in upper case. */
   readonly method: string;
+  /** The IP address that the request came from, if known. */
   readonly ipAddress: string | undefined;
-  /** Returns a header by its name in lower case. */
+  /** Returns a request header by its lower-case name. */
   readonly header: (name: string) => string | undefined;
-  /** Returns the parsed body of a form, or a promise of it. Asked only for a CSRF token. */
+  /** Returns the parsed form body, or a promise of it. It is called only to find a CSRF token. */
   readonly form?: () => unknown;
-  /** Has a function called when the response or its connection ends, or at once if it has. */
+  /**
+   * Registers a listener for the end of the response or its connection. If that has already
+   * happened, it must call the listener immediately.
+   */
   readonly onEnd: (listener: () => void) => void;
 }
 

@@ -3,18 +3,31 @@ import { stringifySetCookie } from "cookie";
 import { listOf, name } from "../options/kinds.js";
 import { isSigned } from "./signatures.js";
 
-/** The cookie of the store that sessions were imported from. */
+/** Describes the cookie of the session store that you are migrating from. */
 export interface ImportedCookie {
+  /** The name of the old cookie, such as `connect.sid`. */
   readonly name: string;
-  /** Returns the old id in a value of the cookie; undefined if it is forged. */
+  /**
+   * Extracts the old session id from the cookie's value. Returns `undefined` if the value is
+   * forged.
+   */
   readonly idOf: (value: string) => string | undefined;
-  /** True while the old store is in use too: the exchange leaves its cookie. @default false */
+  /**
+   * Set this to `true` while the old store is still in use, so that the adapter does not clear its
+   * cookie after the exchange. Defaults to `false`.
+   */
   readonly keep?: boolean;
-  /** The `Domain` that it was set with, without which it cannot be cleared. @default none */
+  /**
+   * The `Domain` attribute of the old cookie, if it has one. The adapter needs it to clear the
+   * cookie.
+   */
   readonly domain?: string;
 }
 
-/** Describes the cookie of express-session, and so of connect-redis, by its `secret` option. */
+/**
+ * Returns the adapter's `imported` option for the `connect.sid` cookie of express-session, which
+ * connect-redis also uses. Pass express-session's `secret` option: one secret or up to 16.
+ */
 export function expressSessionCookie(secret: string | readonly string[]): ImportedCookie {
   const secrets = listOf(name, 1, 16)([secret].flat(), "secret");
   return {

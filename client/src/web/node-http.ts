@@ -46,7 +46,7 @@ export function writeHeadersInTime(visit: Visit, response: ServerResponse): void
   });
 }
 
-/** Answers with a refusal, as JSON. */
+/** Sends a refusal as a JSON response with its status and headers. */
 export function sendRefusal(refusal: SessionRefusal, response: ServerResponse): void {
   response.writeHead(refusal.status, { ...refusal.headers, "content-type": "application/json" });
   response.end(JSON.stringify(refusal));

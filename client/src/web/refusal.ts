@@ -1,7 +1,16 @@
 import type { SessionEnd } from "../base/session.js";
 import type { Validation } from "../validating/validation.js";
 
-/** The reason for which a request is refused: the outcome of a validation, or one of the gate's own. */
+/**
+ * The reason why an adapter refused a request. It is either the outcome of a failed validation or
+ * one of these:
+ *
+ * - `anonymous`: the route requires a logged-in user, but the session is anonymous.
+ * - `wrong-client`: the session's client id is not in the rule's `audienceClientIds`.
+ * - `cross-origin`: a browser sent the request from an untrusted origin.
+ * - `csrf-token`: the CSRF token is missing or wrong.
+ * - `unavailable`: the session could not be checked or changed.
+ */
 export type RefusalCode =
   | Extract<Validation, { kind: "invalid" }>["outcome"]
   | "anonymous"
@@ -37,17 +46,25 @@ interface RefusalDetails {
 }
 
 /**
- * The answer to a request that may not go on. It is an `Error` because that is how a handler is
- * left early: Express, Fastify and Hono all answer with its status. `message` is for the user.
+ * The error that stops a request because of its session. Express, Fastify and Hono respond with its
+ * `status` when a handler throws it. Its `message` is meant for the end user.
  */
 export class SessionRefusal extends Error {
+  /** Always `"SessionRefusal"`. */
   override readonly name = "SessionRefusal";
+  /** The reason why the request was refused. */
   readonly code: RefusalCode;
-  /** 401: log in. 403: the session is good, but not for this. 503: nobody could say. */
+  /**
+   * The HTTP status: 401 if the user must log in, 403 if the session or origin is not sufficient
+   * for this request, and 503 if the session could not be checked.
+   */
   readonly status: 401 | 403 | 503;
-  /** The headers that belong to the status, in lower case. Cookies are set by the adapter. */
+  /**
+   * The response headers for this status, such as `retry-after`, with lower-case names. The adapter
+   * adds the cookies separately.
+   */
   readonly headers: Readonly<Record<string, string>>;
-  /** The end of the session, where that is the reason. */
+  /** When and why the session ended, if that is the reason for the refusal. */
   readonly ended: SessionEnd | undefined;
 
   constructor(code: RefusalCode, { ended, retryAfterMs = 0, cause }: RefusalDetails = {}) {
@@ -66,12 +83,16 @@ export class SessionRefusal extends Error {
     };
   }
 
-  /** Returns the body of the answer. */
-  toJSON(): { code: RefusalCode; message: string } {
+  /** Returns the JSON body of the response. */
+  toJSON(): {
+    /** The reason why the request was refused. */
+    code: RefusalCode;
+    message: string;
+  } {
     return { code: this.code, message: this.message };
   }
 
-  /** Returns the answer in the Fetch API. Hono looks for this name. */
+  /** Returns the refusal as a Fetch API `Response`. Hono's error handler calls this method. */
   getResponse(): Response {
     return Response.json(this.toJSON(), { status: this.status, headers: this.headers });
   }

@@ -12,52 +12,94 @@ import type { CreatedSession } from "../mutating/mutation-results.js";
 import type { Validation } from "../validating/validation.js";
 import type { Rule } from "./gate-options.js";
 
-/** A session with its new token. The cookie is set already; the token is for clients without one. */
+/**
+ * A session and its new tokens. The adapter sets the cookie itself, so you need `token` only for
+ * clients that do not use cookies.
+ */
 export type Issued = Pick<CreatedSession, "session" | "token" | "recoveryToken">;
 
-/** The facts of a new session. The device's address and user agent are the request's. */
+/**
+ * The options of `ensure`. The policy defaults to `"anonymous"`, and the device's IP address and
+ * user agent default to those of the request.
+ */
 export type StartOptions = Omit<CreateDetails, "requestId">;
 
-/** A user who has just proved who they are. `authenticatedAtMs` is now, unless it is given. */
+/** The options of `login`. `authenticatedAtMs` defaults to the current time. */
 export interface LoginOptions
   extends AuthenticationFacts, LifetimeOptions, Pick<StartOptions, "policy" | "device"> {
+  /** The user who has just authenticated, 1 to 256 bytes. */
   readonly subject: string;
 }
 
-/** The reason for a new token, and the facts to raise. A `reauthentication` is dated now. */
+/**
+ * The options of a handler's `rotate`. With the trigger `reauthentication`, `authenticatedAtMs`
+ * defaults to the current time.
+ */
 export interface RenewOptions extends AuthenticationFacts {
+  /** The reason for replacing the token. */
   readonly trigger: Exclude<RotateOptions["trigger"], "periodic" | "login">;
 }
 
 /**
- * The session of one request, and what a handler does with it. Cookies follow by themselves, also
- * where the handler fails afterwards.
+ * The session of one request, and the operations that a handler can perform on it. The adapter
+ * updates the cookies automatically, even if the handler fails afterwards.
  *
- * The methods reject with a `SessionRefusal` where the session does not do or the authority cannot
- * be asked, and otherwise as the client's do. Those that hand out a token reject, and change nothing,
- * once the response has begun.
+ * The asynchronous methods reject with a {@link SessionRefusal} if the session is missing or
+ * insufficient, or if the authority is temporarily unavailable. Other failures reject with the
+ * client's own errors. Await these methods before you respond: once the response headers are sent,
+ * a method that issues a token rejects and changes nothing.
  */
 export interface RequestSession {
-  /** The valid session, a visitor's too; undefined if there is none. */
+  /** The request's valid session, which may be anonymous, or `undefined` if it has none. */
   readonly session: Session | undefined;
-  /** The last answer about the token, which says why there is no session. */
+  /**
+   * The latest validation result for the request's token. It explains why `session` is `undefined`.
+   */
   readonly validation: Validation;
-  /** Returns the session if it is a user's and meets the rule. */
+  /**
+   * Validates the token again, and returns the session if it meets the rule. Without a rule, it
+   * requires a logged-in user. Otherwise it rejects with a {@link SessionRefusal}.
+   */
   require(rule?: Rule): Promise<Session>;
-  /** Returns the session, and starts an anonymous one if there is none. Nothing else does. */
+  /**
+   * Returns the request's session, and creates an anonymous one if it has none. The adapter never
+   * creates a session by itself. Requires the `issuer` role.
+   */
   ensure(options?: StartOptions): Promise<Session>;
-  /** Starts a user's session. A visitor's attributes move into it; another session is ended. */
+  /**
+   * Starts a session for an authenticated user and sets the cookie. An anonymous session with the
+   * adapter's `clientId` passes its attributes on to the new session. Any other valid session is
+   * revoked first. Requires the `issuer` and `revoker` roles.
+   */
   login(options: LoginOptions): Promise<Issued>;
-  /** Ends the session, if there is one. Where that fails the cookie stays, for another try. */
+  /**
+   * Revokes the request's session, if it has one, and clears the cookie. If the revocation fails,
+   * the cookie is kept so that the user can try again. Requires the `revoker` role.
+   */
   logout(options?: RevocationOptions): Promise<void>;
-  /** Replaces the token after a step-up or a change of rights or password. The old one ends at once. */
+  /**
+   * Replaces the token after a step-up authentication or a change of privileges or password. The
+   * old token stops working immediately. Requires the `issuer` role.
+   */
   rotate(options: RenewOptions): Promise<Issued>;
-  /** Changes attributes. Unless `invalidateCaches` is false, other instances see them too. */
+  /**
+   * Changes the session's attributes and returns the updated session. Here `invalidateCaches`
+   * defaults to `true`, so other processes see the change. Requires the `issuer` role.
+   */
   update(options: UpdateOptions): Promise<Session>;
-  /** Continues a session that ended by idleness, at the route of `cookie.recoveryPath`. */
+  /**
+   * Uses the recovery cookie to continue a session that expired through inactivity. Call it on the
+   * route given in `cookie.recoveryPath`. Requires the `issuer` role.
+   */
   recover(): Promise<Session>;
-  /** Follows the session until the response or its connection ends: for SSE and WebSocket. */
+  /**
+   * Returns a signal that aborts when the session ends, for server-sent events and WebSockets. The
+   * adapter stops watching when the response or its connection closes.
+   */
   follow(): Follow;
-  /** Makes a token for the field `_csrf` or the header `X-CSRF-Token`; empty where none is needed. */
+  /**
+   * Returns a CSRF token for the `_csrf` form field or the `X-CSRF-Token` header. It is empty if
+   * the request has no session or `csrf.secrets` is not set.
+   */
   csrfToken(): string;
 }

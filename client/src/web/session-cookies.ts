@@ -5,18 +5,30 @@ import { Token, type TokenLike } from "../base/token.js";
 import { callback, matching, oneOf } from "../options/kinds.js";
 import { readOptions, type Shape } from "../options/read-options.js";
 
-/** The choices about cookies. Secure, HttpOnly, Path and Domain are none (S-48). */
+/**
+ * The options of the session cookie. It always has `Secure`, `HttpOnly` and `Path=/`, and never a
+ * `Domain`.
+ */
 export interface CookieOptions {
-  /** The name, of at most 64 characters. @default "__Host-session" */
+  /**
+   * The cookie's name, which must start with `__Host-` and have at most 64 characters. Defaults to
+   * `"__Host-session"`.
+   */
   readonly name?: `__Host-${string}`;
-  /** `none` is for pages in frames of other sites. @default "lax" */
+  /**
+   * The cookie's `SameSite` attribute. Use `"none"` for pages that other sites embed in a frame.
+   * Defaults to `"lax"`.
+   */
   readonly sameSite?: "lax" | "strict" | "none";
   /**
-   * Says whether a cookie lasts until its session's absolute deadline. If not, it ends when the
-   * browser closes. @default all last
+   * Return `false` for a cookie that ends when the browser closes. By default, a cookie lasts until
+   * its session's absolute deadline.
    */
   readonly persistent?: (session: Session) => boolean;
-  /** The only path to which the browser sends the recovery token. @default it is not handed out */
+  /**
+   * The path of the route that calls `recover()`. The browser sends the recovery cookie only to
+   * this path. Without it, no recovery cookie is set.
+   */
   readonly recoveryPath?: string;
 }
 
@@ -34,7 +46,10 @@ export const COOKIE: Shape<CookieOptions> = {
   ),
 };
 
-/** The cookies of a session: its token, the CSRF token that scripts read, and its recovery token. */
+/**
+ * The three cookies of a session: its token (`session`), a CSRF token that scripts can read
+ * (`csrf`), and its recovery token (`recovery`).
+ */
 export type CookieKind = "session" | "csrf" | "recovery";
 
 /** The longest life that browsers give a cookie, in seconds (RFC 6265bis, 5.5). */
@@ -45,12 +60,15 @@ const cookieValue = matching(
   "a token of 1 to 256 letters, digits, underscores, dots or hyphens",
 );
 
-/** Reads a `Cookie` header, and makes the values of `Set-Cookie`. */
+/**
+ * Reads session cookies from a `Cookie` header and builds `Set-Cookie` values. Each method works on
+ * the session token's cookie unless you pass another `kind`.
+ */
 export class SessionCookies {
   readonly #cookies: Readonly<Record<CookieKind, Omit<SetCookie, "value">>>;
   readonly #isPersistent: (session: Session) => boolean;
 
-  /** Throws `InvalidArgumentError` for an option that is unknown or would weaken a cookie. */
+  /** Throws an `InvalidArgumentError` for an option that is unknown or would weaken the cookie. */
   constructor(given: CookieOptions = {}) {
     const options = readOptions(given, COOKIE);
     const { name = "__Host-session", sameSite = "lax", recoveryPath = "/" } = options;
@@ -74,12 +92,15 @@ export class SessionCookies {
     return this.#cookies[kind].name;
   }
 
-  /** Returns the value of a cookie; undefined if it is missing or empty. */
+  /** Returns a cookie's value from a `Cookie` header, or `undefined` if it is missing or empty. */
   read(header: string | null | undefined, kind: CookieKind = "session"): string | undefined {
     return readCookie(header, this.nameOf(kind));
   }
 
-  /** Sets a cookie, for a session as the call that made the token returned it. */
+  /**
+   * Returns the `Set-Cookie` value that stores a token. Pass the session that was returned together
+   * with the token, because `Max-Age` is computed from its timestamps.
+   */
   set(token: TokenLike, session: Session, kind: CookieKind = "session"): string {
     // All three instants are the store's, so the clock of this machine plays no part.
     const nowMs = Math.max(session.lastSeenAtMs, session.updatedAtMs);
@@ -91,7 +112,7 @@ export class SessionCookies {
     });
   }
 
-  /** Clears a cookie. */
+  /** Returns the `Set-Cookie` value that deletes a cookie. */
   clear(kind: CookieKind = "session"): string {
     return stringifySetCookie({ ...this.#cookies[kind], value: "", maxAge: 0 });
   }
@@ -103,7 +124,10 @@ export function readCookie(header: string | null | undefined, name: string): str
   return value === "" ? undefined : value;
 }
 
-/** Returns the token in an `Authorization` header. Credentials of other systems are none. */
+/**
+ * Returns the Coatcheck token from an `Authorization: Bearer` header, or `undefined` if the header
+ * is missing or holds other credentials.
+ */
 export function readBearerToken(header: string | null | undefined): string | undefined {
   if (header?.slice(0, 7).toLowerCase() !== "bearer ") return undefined;
   const credentials = header.slice(7).trim();

@@ -13,29 +13,42 @@ import { SessionActions } from "./session-actions.js";
 import { SessionCookies } from "./session-cookies.js";
 import { VisitState } from "./visit-state.js";
 
-/** The headers of a response that has not begun. `Headers` of the Fetch API has this shape. */
+/**
+ * The headers of a response that has not been sent yet. The Fetch API's `Headers` implements this.
+ */
 export interface ResponseHeaders {
+  /** Returns whether the response already has the header. */
   has(name: string): boolean;
+  /** Sets a header, replacing any existing value. */
   set(name: string, value: string): unknown;
+  /** Adds a header value and keeps the existing ones. */
   append(name: string, value: string): unknown;
 }
 
-/** One request at the gate. */
+/** The result of checking one request with {@link SessionGate.open}. */
 export interface Visit {
-  /** The object that handlers are given. */
+  /** The session object to pass to the request's handler. */
   readonly coatcheck: RequestSession;
-  /** The answer to give instead of running a handler; undefined if the request may go on. */
+  /**
+   * The response to send instead of running the handler, or `undefined` if the request may proceed.
+   */
   readonly refusal: SessionRefusal | undefined;
-  /** Adds cookies and `Cache-Control`. Call it once, as any response begins, a failed one too. */
+  /**
+   * Adds `Set-Cookie` and `Cache-Control` to the response. Call it once, just before the headers
+   * are sent, including for error responses.
+   */
   writeHeaders(headers: ResponseHeaders): void;
 }
 
-/** The sessions of requests, without any framework. Each adapter is a thin layer around one. */
+/**
+ * The framework-independent core of the web adapters. Use it to build an adapter for another
+ * framework.
+ */
 export class SessionGate<Native> {
   readonly #sessions: SessionClient;
   readonly #parts: GateParts<Native>;
 
-  /** Throws `InvalidArgumentError` for an option that is unknown or breaks its bound. */
+  /** Throws an `InvalidArgumentError` for an unknown or invalid option. */
   constructor(sessions: SessionClient, given: GateOptions<Native> = {}) {
     const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
     this.#sessions = readArgument(sessions, "sessions", client);
@@ -50,7 +63,10 @@ export class SessionGate<Native> {
     };
   }
 
-  /** Finds the session of a request. It rejects only for a fault in the options' functions. */
+  /**
+   * Runs the CSRF checks on a request and validates its token. It rejects only if an option
+   * callback throws or returns an invalid value.
+   */
   async open(request: GateRequest<Native>): Promise<Visit> {
     const { tenantId } = this.#parts.options;
     const sessions =
