@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
+import { printable } from "#server/base/printable.js";
 import { connect } from "#server/cli/operator/connection.js";
 
 import { runCommand } from "../core/command.js";
@@ -12,21 +13,39 @@ import { runLoad } from "./run-load.js";
 import { seedLoad } from "./seed-load.js";
 import { LOAD_NAMES } from "./workloads.js";
 
-const USAGE = `Usage: npm run bench:ghz -- seed|run <load> [options] [-- flags for ghz]
+const USAGE = `Usage: npm run bench:ghz -- seed|run <workload> [options] [-- flags for ghz]
 
-Loads: ${LOAD_NAMES.join(", ")}
+Load-tests a running authority with ghz.
 
-  --target HOST:PORT   the authority (127.0.0.1:7443)
-  --tls, --ca FILE, --cert FILE, --key FILE, --plaintext   as for the coatcheck command
-  --tenant ID          the tenant of the sessions (${TENANT})
-  --data FOLDER        the folder for tokens and configurations (bench/ghz/data)
-  --subjects N         seed: this many subjects in place of the load's own number
-  --replica HOST:PORT  run: a replica behind the target, for its counters; name each
-  --shared             run: others use the authority too, so counters may rise by more
+Commands:
+  seed                 create the workload's sessions and write its ghz configuration
+  run                  run ghz, then check that the authority's counters match the calls sent
 
-A service key is read from COATCHECK_SERVICE_KEY_FILE. See docs/operations/load-testing.md.`;
+Workloads: ${LOAD_NAMES.join(", ")}
 
-/** The most subjects of a load: their requests are one JSON text, which ghz holds in memory. */
+Options:
+  --target HOST:PORT   address of the authority (default: 127.0.0.1:7443)
+  --tls                use TLS with the system's CA certificates
+  --ca FILE            use TLS and trust this CA certificate
+  --cert FILE          client certificate for mutual TLS
+  --key FILE           private key for --cert
+  --plaintext          allow a connection without TLS to another machine
+  --tenant ID          tenant of the test sessions (default: ${TENANT})
+  --data DIR           directory for tokens and ghz configurations (default: bench/ghz/data)
+
+Options for seed:
+  --subjects N         number of subjects to create sessions for (default: set by the workload)
+
+Options for run:
+  --replica HOST:PORT  address of an authority instance behind a load balancer; repeat it for
+                       every instance, so that the check can read all their counters
+  --shared             allow the counters to rise by more than the calls sent, because other
+                       clients also use the authority
+
+To authenticate with a service key, set COATCHECK_SERVICE_KEY_FILE to the file that contains it.
+See docs/operations/load-testing.md.`;
+
+/** The limit for `--subjects`. All requests are in one JSON file, which ghz holds in memory. */
 const SUBJECTS_MAX = 500_000;
 
 await runCommand(async () => {
@@ -61,9 +80,11 @@ await runCommand(async () => {
 
   if (verb === "seed") {
     const subjects = values.subjects === undefined ? undefined : readSubjects(values.subjects);
-    console.log(`Creating the sessions of ${load} at ${values.target}`);
+    console.log(`Creating the sessions for the workload ${load} at ${values.target}`);
     const paths = await seedLoad(site, load, { subjects });
-    console.log(`Seeded. "run ${load}" runs this and checks the outcomes, which ghz alone cannot:`);
+    console.log(
+      `Created the sessions. Next, use "run ${load}" with the same options to send the load and check the results.\nTo run ghz without that check:`,
+    );
     for (const path of paths) console.log(`  ghz --config ${path}`);
     return true;
   }
@@ -80,13 +101,15 @@ await runCommand(async () => {
       console.log(`  second ${second + 1}: ${some.length} sent, ${ok} OK, ${describe(some)}`);
     }
   }
-  console.log("The authority's counters agree.");
+  console.log("The run is valid: the authority's counters match the calls that ghz sent.");
   return true;
 });
 
 function readSubjects(text: string): number {
   if (/^[1-9]\d*$/.test(text) && Number(text) <= SUBJECTS_MAX) return Number(text);
-  throw new Error(`--subjects must be a whole number from 1 to ${SUBJECTS_MAX}`);
+  throw new Error(
+    `--subjects must be a whole number from 1 to ${SUBJECTS_MAX}, but is "${printable(text.slice(0, 20))}"`,
+  );
 }
 
 function describe(calls: GhzReport["calls"]): string {

@@ -2,8 +2,9 @@ import { call, type Connection } from "#server/cli/operator/connection.js";
 import { GetStatsRequest, type GetStatsResponse, ValidationOutcome } from "@coatcheck/proto";
 
 /*
- * A wrong token is an answer, so its gRPC status is OK, and it is far cheaper than a right one. A
- * load generator cannot tell them apart. The authority's own counters can.
+ * The authority rejects an invalid token with the gRPC status OK, and at far less cost than it
+ * validates a real token. A load generator cannot distinguish the two, so these checks read the
+ * authority's own counters.
  */
 
 /** Counts by name: each outcome of validations (`VALID`, …), `created`, `events` and `watchers`. */
@@ -21,7 +22,7 @@ export function sumCounts(entries: readonly (readonly [string, number])[]): Coun
   return sums;
 }
 
-/** Reads the counters of replicas and adds them up. */
+/** Reads the counters of authority instances and adds them up. */
 export async function readCounts(replicas: readonly Connection[]): Promise<Counts> {
   const entries: [string, number][] = [];
   for (const replica of replicas) {
@@ -45,7 +46,7 @@ interface Observed {
   readonly expected: Counts;
   /** True if calls failed, which the authority may have counted all the same. */
   readonly hasFailures?: boolean;
-  /** True if others use the authority too: any counter may rise by more. */
+  /** True if other clients use the authority too, so that any counter may rise by more. */
   readonly isShared?: boolean;
 }
 
@@ -66,7 +67,7 @@ export function checkOutcomes({
   });
   if (wrong.length > 0) {
     throw new Error(
-      `The run is no result: in the authority ${wrong.join(", ")}. Tokens were refused, which is [OK] to a load generator; or the target has more replicas (--replica) or other users (--shared)`,
+      `The run is invalid: the authority's counters do not match the calls sent (${wrong.join(", ")}). If the authority rejected tokens, which ghz counts as OK, seed again. If the target has several instances, list each with --replica. If other clients use the authority, pass --shared`,
     );
   }
 }
@@ -75,12 +76,12 @@ export function checkOutcomes({
 export function checkNoRepeats(calls: number, requests: number): void {
   if (calls > requests) {
     throw new Error(
-      `The run is no result: ghz sent ${calls} calls for ${requests} sessions, and a repeat changes nothing. Leave out --duration and --total, and set the length with seed --subjects`,
+      `The run is invalid: ghz sent ${calls} calls for ${requests} sessions, but this workload can use each session only once. Omit --duration and --total, and set the number of calls with "seed --subjects N"`,
     );
   }
 }
 
-/** Throws unless some calls ended with the expected status and, but for an overload, all did. */
+/** Throws unless some calls ended with the expected status and, except in an overload test, all did. */
 export function checkStatuses(
   { statuses, errors = {} }: { readonly statuses: Counts; readonly errors?: Counts },
   expected: string,
@@ -89,7 +90,7 @@ export function checkStatuses(
   const hasOthers = Object.keys(statuses).some((status) => status !== expected);
   if (!(expected in statuses) || (hasOthers && !isOverload)) {
     throw new Error(
-      `The run is no result: calls should end with ${expected}, and ended with ${JSON.stringify(statuses)}\n${Object.keys(errors).slice(0, 5).join("\n")}`,
+      `The run is invalid: calls should end with the status ${expected}, but the counts by status were ${JSON.stringify(statuses)}\n${Object.keys(errors).slice(0, 5).join("\n")}`,
     );
   }
 }

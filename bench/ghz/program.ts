@@ -28,7 +28,7 @@ interface GhzJson {
 
 let program: string | undefined;
 
-/** Finds ghz, or builds it with Go. Throws with instructions where neither is there. */
+/** Finds ghz, or builds it with Go. Throws with instructions if neither is installed. */
 export function findGhz(): string {
   program ??=
     ["ghz", `${INSTALL_FOLDER}/ghz`].find((path) => spawnSync(path, ["--version"]).status === 0) ??
@@ -37,7 +37,7 @@ export function findGhz(): string {
 }
 
 function install(): string {
-  console.error(`ghz is not on the PATH: trying go install ${MODULE}`);
+  console.error(`ghz is not on the PATH. Building it with: go install ${MODULE}`);
   const env = { ...process.env, GOBIN: INSTALL_FOLDER };
   if (spawnSync("go", ["install", MODULE], { env, stdio: ["ignore", 2, 2] }).status !== 0) {
     throw new Error(
@@ -51,7 +51,7 @@ function install(): string {
 export async function runGhz(configPath: string, flags: readonly string[]): Promise<GhzReport> {
   const child = startProcess(findGhz(), ["--config", configPath, "--format=json", ...flags]);
   const { code } = await child.exited;
-  // Its errors about data quote the data.
+  // ghz quotes the request data in its errors, so remove the tokens.
   if (code !== 0)
     throw new Error(`ghz failed: ${child.stderr.replaceAll(/cc1_\w+/g, "<token>").slice(0, 500)}`);
   const json = JSON.parse(child.stdout) as GhzJson;

@@ -28,7 +28,7 @@ const WATCHERS_POLL_MS = 250;
 interface RunOptions {
   /** Flags for each ghz. */
   readonly flags?: readonly string[];
-  /** Every replica behind the target. @default the target is one replica */
+  /** Every authority instance behind the target. @default the target is a single instance */
   readonly replicas?: readonly Connection[] | undefined;
   /** True if others use the authority too. */
   readonly isShared?: boolean;
@@ -50,7 +50,7 @@ export async function runLoad(
       ...(await runGhz(filesOf(site, load, part.name).config, flags)),
     })),
   );
-  // Open streams are no counter: their peak stands in for one.
+  // The authority reports only the streams that are open now, so use their peak as the count.
   let watchers = before["watchers"] ?? 0;
   const hasStreams = parts.some(({ effect }) => "watchers" in effect);
   while (hasStreams && (await Promise.race([running, sleep(WATCHERS_POLL_MS)])) === undefined) {
@@ -76,11 +76,14 @@ export async function runLoad(
 }
 
 function readTokens(dataPath: string): string[] {
-  if (!existsSync(dataPath)) throw new Error(`Cannot read ${dataPath}: seed this load first`);
+  if (!existsSync(dataPath))
+    throw new Error(
+      `${dataPath} does not exist. Run "seed" for this workload first, with the same --data directory`,
+    );
   return readFileSync(dataPath, "utf8").match(/(?<="token": ?")[^"]*/g) ?? [];
 }
 
-/** Asks about some tokens first: in the counters, the calls of others could hide a wrong run. */
+/** Validates a few tokens first, because other clients' calls could hide bad tokens in the counters. */
 async function checkSample({ connection, tenantId }: Site, dataPath: string): Promise<void> {
   const tokens = readTokens(dataPath);
   const validate = connection.sessions.validateSession.bind(connection.sessions);
@@ -95,7 +98,7 @@ async function checkSample({ connection, tenantId }: Site, dataPath: string): Pr
     if (outcome !== ValidationOutcome.VALID || superseded) {
       const state = superseded ? "rotated" : outcomeName(outcome);
       throw new Error(
-        `A token in ${dataPath} is ${state}, which ghz would count as [OK]: seed again, with the same --target and --tenant as this run`,
+        `A token in ${dataPath} cannot be used for the test (its state is ${state}), and ghz would not notice. Run "seed" again, with the same --target and --tenant as this run`,
       );
     }
   }

@@ -103,7 +103,7 @@ export function partsOf(load: string): Part[] {
   return Object.entries(overrides).map(([name, override]: [string, object]) => {
     const workload = WORKLOADS[name];
     if (workload === undefined)
-      throw new Error(`No load is called ${name}: ${LOAD_NAMES.join(", ")}`);
+      throw new Error(`Unknown workload "${name}". Valid workloads: ${LOAD_NAMES.join(", ")}`);
     return { ...workload, name, config: { ...readConfig(name), ...override } };
   });
 }

@@ -25,7 +25,7 @@ function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () =>
 }
 
 describe("the outcome check of a load", () => {
-  it("wants the expected rise exactly, and no other", () => {
+  it("requires the expected counters to rise by the exact amount, and no other counter to rise", () => {
     expect(checking({ after: { VALID: 15, REVOKED: 1 } })).not.toThrow();
     expect(checking({ after: { VALID: 14 } })).toThrow("VALID rose by 9 instead of 10");
     expect(checking({ after: { VALID: 16 } })).toThrow("VALID rose by 11");
@@ -33,19 +33,19 @@ describe("the outcome check of a load", () => {
     expect(checking({ before: {} })).toThrow("VALID rose by 0");
   });
 
-  it("allows for failed calls that were counted, but not for wrong tokens", () => {
+  it("tolerates failed calls that the authority counted, but not malformed tokens", () => {
     expect(checking({ hasFailures: true, after: { VALID: 16 } })).not.toThrow();
     expect(checking({ hasFailures: true, after: { VALID: 16, MALFORMED: 1 } })).toThrow(
       "MALFORMED",
     );
   });
 
-  it("allows for the calls of others, but not for too few", () => {
+  it("accepts higher counts on a shared authority, but not lower counts", () => {
     expect(checking({ isShared: true, after: { VALID: 16, MALFORMED: 1 } })).not.toThrow();
     expect(checking({ isShared: true, after: { VALID: 14 } })).toThrow("VALID");
   });
 
-  it("takes failed calls only from an overload, and never a run without a success", () => {
+  it("accepts failed calls only in an overload test, and rejects a run without a successful call", () => {
     const mixed = { statuses: { OK: 9, Unavailable: 1 } };
 
     expect(() => {
@@ -56,7 +56,7 @@ describe("the outcome check of a load", () => {
     }).toThrow("Unavailable");
     expect(() => {
       checkStatuses({ statuses: {} }, "OK", true);
-    }).toThrow("no result");
+    }).toThrow("The run is invalid: calls should end with the status OK");
   });
 
   it("refuses more mutations than there were sessions", () => {
@@ -68,7 +68,7 @@ describe("the outcome check of a load", () => {
     }).toThrow("21 calls for 20 sessions");
   });
 
-  it("tells right tokens, malformed ones and failed calls apart on a real authority", async () => {
+  it("distinguishes valid tokens, malformed tokens and failed calls on a real authority", async () => {
     const authority = await createAuthority({
       listen: { host: "127.0.0.1", port: 0 },
       configurationPath: `${ROOT}fixtures/patient.yaml`,
