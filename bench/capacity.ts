@@ -17,7 +17,9 @@ await runCommand(async () => {
   const text = readFileSync(ROOT + PAGE, "utf8").replaceAll(TABLE, (_old, name: string) => {
     const table = tables[name];
     if (table === undefined)
-      throw new Error(`${PAGE} asks for a table ${name}, which nothing makes`);
+      throw new Error(
+        `${PAGE} has a marker for the unknown table "${name}". Valid tables: ${Object.keys(tables).join(", ")}`,
+      );
     return `\n${table}\n\n`;
   });
   const style = { ...(await resolveConfig(ROOT + PAGE)), parser: "markdown" };

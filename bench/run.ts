@@ -1,7 +1,7 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
 import ora from "ora";
@@ -13,16 +13,22 @@ import { compare } from "./report/compare.js";
 import { formatFigure, formatVerdict } from "./report/format.js";
 import { summarizeProfiles } from "./report/profile.js";
 import { circumstances, readResults, recordResult, type Result } from "./report/results.js";
-import { writeReport } from "./report/write-report.js";
+import { reportPath, writeReport } from "./report/write-report.js";
 
 const USAGE = `Usage: npm run bench -- [scenario or group]... [options]
 
-  --quick          only show that the scenarios work; the figures mean nothing
-  --profile        write a CPU profile of each replica, and its top self times as text
-  --out FOLDER     the results to update (bench/results/full, quick or profiled)
-  --report         run nothing, and write the report and the plots again
-  --compare A B    run nothing, and say what moved from the full runs in folder A to those in B
-`;
+Runs the named scenarios, or all of them, and writes results.json, a report and plots.
+
+Options:
+  --quick          only check that the scenarios work; the figures are not meaningful
+  --profile        write a CPU profile and a text summary for each authority instance
+  --out DIR        directory for the results (default: bench/results/full, or
+                   bench/results/quick with --quick, or bench/results/profiled with --profile)
+  --report         regenerate the report and plots from saved results, without running anything
+  --compare A B    list the figures that changed between the results in directories A and B,
+                   and fail on a regression
+
+Scenarios:`;
 
 await runCommand(async () => {
   const flag = { type: "boolean", default: false } as const;
@@ -40,14 +46,18 @@ await runCommand(async () => {
   if (values.help) {
     console.log(USAGE);
     for (const name of findScenarios([]))
-      console.log(`  ${name.padEnd(20)} ${(await loadScenario(name)).question}`);
+      console.log(`  ${name.padEnd(22)} ${(await loadScenario(name)).question}`);
     return true;
   }
   if (values.compare) {
     const empty = positionals.find((each) => Object.keys(readResults(each)).length === 0);
-    if (empty !== undefined) throw new Error(`Cannot compare ${empty}: it has no results`);
+    if (empty !== undefined)
+      throw new Error(
+        `Cannot compare ${empty}: it contains no results. Save a run there with --out`,
+      );
     const [before, after] = positionals.map(readResults);
-    if (!before || !after) throw new Error("--compare needs two folders");
+    if (!before || !after)
+      throw new Error(`--compare needs two directories of results, but got ${positionals.length}`);
     const { lines, regressions } = compare(before, after);
     console.log(lines.join("\n"));
     return regressions === 0;
@@ -70,24 +80,29 @@ await runCommand(async () => {
     await writeReport(folder, recordResult(folder, name, result));
   }
   if (values.report) await writeReport(folder, readResults(folder));
-  console.log(`The report is ${join(folder, "README.md")}`);
-  if (failed.length > 0) console.log(`Failed: ${failed.join(", ")}`);
+  console.log(`Wrote the report to ${reportPath(folder)}`);
+  if (failed.length > 0) console.log(`These scenarios failed: ${failed.join(", ")}`);
   return failed.length === 0;
 });
 
-/** Refuses a folder in which the run would overwrite other files, or results of another kind. */
+/** Creates the output directory. Throws if it has unrelated files or results of another mode. */
 function prepareFolder(folder: string, mode: Result["mode"]): void {
   mkdirSync(folder, { recursive: true });
   const files = readdirSync(folder).filter((file) => file !== "profiles");
   if (files.length > 0 && !files.includes("results.json")) {
-    throw new Error(`Cannot write to ${folder}: it has files, but no results.json`);
+    throw new Error(
+      `Cannot write results to ${folder}: it contains files but no results.json, and a run could overwrite them. Choose an empty directory with --out`,
+    );
   }
-  if (Object.values(readResults(folder)).some((result) => result.mode !== mode)) {
-    throw new Error(`Cannot write a ${mode} run to ${folder}: it has results of another kind`);
+  const other = Object.values(readResults(folder)).find((result) => result.mode !== mode);
+  if (other !== undefined) {
+    throw new Error(
+      `Cannot write a ${mode} run to ${folder}: it contains the results of a ${other.mode} run. Choose another directory with --out`,
+    );
   }
 }
 
-/** Runs a scenario in a process of its own, so that its heap and its crash are its own too. */
+/** Runs a scenario in a child process, so that its heap or a crash cannot affect other scenarios. */
 async function attempt(order: Order, mode: Result["mode"], title: string): Promise<Result> {
   const { profileFolder } = order;
   if (profileFolder !== undefined) {
@@ -112,7 +127,8 @@ async function attempt(order: Order, mode: Result["mode"], title: string): Promi
   const seconds = Math.round((performance.now() - startMs) / 1000);
   if (child.exitCode !== 0) {
     const failure =
-      result.failure ?? `Its process ended with ${child.signalCode ?? String(child.exitCode)}`;
+      result.failure ??
+      `The scenario's process ended with ${child.signalCode ?? `exit code ${String(child.exitCode)}`}`;
     spinner.fail(`${title}: ${failure}`);
     return { ...result, seconds, failure };
   }

@@ -4,7 +4,6 @@ import type { Results } from "../report/results.js";
 /** The scenarios that the capacity page is made from. */
 export const SOURCES = [
   "ghz/calls",
-  "sdk/cached",
   "sdk/cold-cache",
   "fleet/fan-out",
   "fleet/sync-load",
@@ -13,34 +12,36 @@ export const SOURCES = [
 
 /** The symbols of the page's formulas, each with its unit and meaning. */
 export const SYMBOLS = {
-  validate: ["µs", "a replica's CPU for a validation that writes its use"],
-  create: ["µs", "for a creation that evicts a session"],
-  revoke: ["µs", "for a revocation"],
-  message: ["µs", "for one message to one of 1,000 watchers"],
-  sync: ["µs", "for one more Sync, with the progress messages between two"],
-  pulls: ["cores", "for reading the log as often as Syncs can make it"],
-  redisValidate: ["µs", "Redis's CPU for such a validation"],
-  redisCreate: ["µs", "for such a creation"],
-  redisRevoke: ["µs", "for a revocation"],
-  redisPulls: ["cores", "for those reads of one replica"],
-  session: ["B", "Redis's memory for a session with a device and 200 B of attributes"],
-  request: ["B", "for the first ten minutes, so that its creation can be repeated"],
-  audit: ["B", "for an entry of the audit trail"],
-  watcher: ["B", "a replica's resident memory for an SDK's stream and two connections"],
-  entry: ["B", "a service's heap for a cached session"],
-  receive: ["µs", "a service's CPU for one message"],
+  validate: ["µs", "Authority CPU for a validation that writes a touch"],
+  create: ["µs", "Authority CPU for a creation that evicts an older session"],
+  revoke: ["µs", "Authority CPU for a revocation"],
+  message: ["µs", "Authority CPU to send one stream message to one of 1,000 services"],
+  sync: ["µs", "Authority CPU for each additional Sync, including the stream's progress messages"],
+  pulls: ["cores", "CPU that each instance needs to read the revocation log at the maximum rate"],
+  redisValidate: ["µs", "Redis CPU for a validation that writes a touch"],
+  redisCreate: ["µs", "Redis CPU for a creation that evicts an older session"],
+  redisRevoke: ["µs", "Redis CPU for a revocation"],
+  redisPulls: ["cores", "Redis CPU for one instance's reads of the revocation log"],
+  session: ["B", "Redis memory for a session with a device and 200 B of attributes"],
+  request: ["B", "Redis memory for a creation's idempotency record, which lasts ten minutes"],
+  audit: ["B", "Redis memory for one audit entry"],
+  watcher: ["B", "Resident memory in an instance for one service's stream and two connections"],
+  entry: ["B", "Heap in a service for one cached session"],
+  receive: ["µs", "CPU in a service to receive one stream message"],
 } as const;
 
 export type Constants = Readonly<Record<keyof typeof SYMBOLS, number>>;
 
-/** Returns a reader of a scenario's medians. Throws unless the figure is of a full run that succeeded. */
+/** Returns a reader of a scenario's medians. Throws unless its full run succeeded. */
 export function mediansOf(
   results: Results,
   scenario: (typeof SOURCES)[number],
 ): (name: string) => number {
   const result = results[scenario];
   if (result?.mode !== "full" || result.failure !== undefined) {
-    throw new Error(`The results have no full run of ${scenario}: npm run bench -- ${scenario}`);
+    throw new Error(
+      `The results have no successful full run of ${scenario}. Run: npm run bench -- ${scenario}`,
+    );
   }
   return (name) => {
     const figure = result.figures.find((each) => each.name === name);
@@ -55,16 +56,23 @@ export function readConstants(results: Results): Constants {
   const fanOut = mediansOf(results, "fleet/fan-out");
   const syncs = mediansOf(results, "fleet/sync-load");
   function bytes(part: string): number {
-    return mediansOf(results, "long/soak")(`Redis for a session with a device and 200 B: ${part}`);
+    return mediansOf(
+      results,
+      "long/soak",
+    )(`Redis memory per session with a device and 200 B: ${part}`);
   }
   function usPerSecond(side: string, process: string): number {
     return syncs(side) * syncs(`${side}: CPU of ${process}`);
   }
-  // A line through both sizes: its slope is a Sync, and the rest is what all Syncs share.
+  // Fit a line through both sizes. Its slope is the cost of one Sync, and its intercept is the
+  // fixed cost of reading the log.
   const [few, many] = ["Syncs of 500 SDKs", "Syncs of 2000 SDKs"];
   const sync =
     (usPerSecond(many, "server") - usPerSecond(few, "server")) / (syncs(many) - syncs(few));
-  if (!(sync > 0)) throw new Error("In fleet/sync-load more Syncs cost no more: run it again");
+  if (!(sync > 0))
+    throw new Error(
+      "Cannot derive the cost of a Sync: in fleet/sync-load, 2,000 clients used no more CPU than 500. Run that scenario again on an idle machine",
+    );
   return {
     validate: calls("validate-uniform: CPU of server"),
     create: calls("create: CPU of server"),
@@ -76,10 +84,10 @@ export function readConstants(results: Results): Constants {
     redisCreate: calls("create: CPU of Redis"),
     redisRevoke: calls("revoke: CPU of Redis"),
     redisPulls: Math.max(usPerSecond(few, "Redis"), usPerSecond(many, "Redis")) / 1e6,
-    session: bytes("after 10 minutes") - bytes("audit trail in that"),
-    request: bytes("at first") - bytes("after 10 minutes"),
-    audit: bytes("audit trail in that"),
-    watcher: syncs("rss of the replica for each SDK"),
+    session: bytes("after 10 minutes") - bytes("audit entry"),
+    request: bytes("when created") - bytes("after 10 minutes"),
+    audit: bytes("audit entry"),
+    watcher: syncs("rss of the instance per SDK client"),
     entry: mediansOf(results, "sdk/cold-cache")("heap of a cached entry"),
     receive: fanOut("SDKs, 1000: CPU of watchers"),
   };

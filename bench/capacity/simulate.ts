@@ -1,4 +1,4 @@
-// A discrete-event simulation of the tree from Redis over the replicas to the services.
+// A discrete-event simulation of revocation delivery from Redis through the instances to services.
 // docs/operations/capacity.md says what it has and what it leaves out.
 
 import { seededRandom } from "../../fixtures/seeded-random.js";
@@ -10,7 +10,7 @@ export interface Costs {
   readonly message: number;
   readonly receive: number;
   readonly sync: number;
-  /** The share of a replica's time that goes into reading the log, below 1. */
+  /** The share of an instance's time that goes into reading the log, below 1. */
   readonly pulls: number;
 }
 
@@ -21,7 +21,7 @@ export interface Tree {
   readonly revocationsPerSecond: number;
   /** Of all services together. */
   readonly syncsPerSecond: number;
-  /** True if the services of a replica share one process, as in the benchmark. */
+  /** True if the services of an instance share one process, as in the benchmark. */
   readonly isOneProcess: boolean;
 }
 
@@ -31,7 +31,7 @@ const Z_99 = 2.326;
 
 /**
  * Returns the time from each revocation's call to the last service, in ms, the same in each run.
- * Undefined if Syncs alone are more than the replicas can answer.
+ * Returns undefined if Syncs alone exceed the capacity of the instances.
  */
 export function simulate(tree: Tree, costs: Costs): number[] | undefined {
   if ((tree.syncsPerSecond / tree.replicas) * costs.sync >= 1000 * (1 - costs.pulls)) {
@@ -54,7 +54,7 @@ export function simulate(tree: Tree, costs: Costs): number[] | undefined {
   });
 }
 
-/** Runs one replica, and returns the instant at which its last service had each revocation. */
+/** Simulates one instance, and returns when its last service received each revocation. */
 function tell(
   calls: readonly number[],
   { tree, costs }: { readonly tree: Tree; readonly costs: Costs },

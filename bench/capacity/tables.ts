@@ -1,13 +1,14 @@
 import { percentile } from "../core/statistics.js";
 import { formatNumber } from "../report/format.js";
 import type { Results } from "../report/results.js";
+import { markdownTable } from "../report/tables.js";
 import { type Constants, mediansOf, readConstants, SOURCES, SYMBOLS } from "./constants.js";
 import { BOUND_SECONDS, redisBytes, sizeDeployment } from "./formulas.js";
 import { type Costs, simulate, type Tree } from "./simulate.js";
 
 type Row = readonly (string | number)[];
 
-/** Makes the tables of the capacity page, by their names there. Throws where a figure is missing. */
+/** Makes the tables of the capacity page, by their names there. Throws if a figure is missing. */
 export function capacityTables(results: Results): Readonly<Record<string, string>> {
   const c = readConstants(results);
   const fanOut = mediansOf(results, "fleet/fan-out");
@@ -20,7 +21,6 @@ export function capacityTables(results: Results): Readonly<Record<string, string
   };
   return {
     constants: constantsTable(results, c),
-    times: timesTable(results),
     memory: memoryTable(c),
     replicas: replicasTable(c),
     tree: treeTable(costs),
@@ -38,17 +38,6 @@ function constantsTable(results: Results, c: Constants): string {
   return `Measured on ${[...new Set(runs)].join("; ")}.\n\n${table(["Symbol", "Value", "Meaning"], rows)}`;
 }
 
-function timesTable(results: Results): string {
-  const lone = mediansOf(results, "sdk/cold-cache");
-  const rows = Object.entries({
-    "a round trip to Redis": "PING of Redis",
-    "`validate` that asks the authority": "miss",
-    "`create`": "create",
-  }).map(([title, name]) => [title, lone(`lone ${name}, p50`), lone(`lone ${name}, p99`)]);
-  const cachedUs = formatNumber(1e6 / mediansOf(results, "sdk/cached")("validate"));
-  return `${table(["Call", "p50, ms", "p99, ms"], rows)}\n\nA \`validate\` from the cache takes ${cachedUs} µs.`;
-}
-
 function memoryTable(c: Constants): string {
   const rows = [1e4, 1e5, 1e6, 1e7].map((sessions) => {
     const { live, passing, audit } = redisBytes(c, sessions);
@@ -57,7 +46,10 @@ function memoryTable(c: Constants): string {
       ...[live, passing, audit, live + passing + audit].map((bytes) => bytes / 1e6),
     ];
   });
-  return table(["Live sessions", "Live, MB", "Passing, MB", "Full trails, MB", "In all, MB"], rows);
+  return table(
+    ["Live sessions", "`live` (MB)", "`temporary` (MB)", "`trails` (MB)", "Total (MB)"],
+    rows,
+  );
 }
 
 function replicasTable(c: Constants): string {
@@ -73,10 +65,10 @@ function replicasTable(c: Constants): string {
   const head = [
     "Live sessions",
     "Services",
-    "Calls/s",
-    "Syncs/s",
-    "Cores",
-    "Replicas",
+    "Calls per second",
+    "Syncs per second",
+    "Authority cores",
+    "Instances",
     "Redis cores",
   ];
   return table(head, rows);
@@ -88,24 +80,28 @@ function treeTable(costs: Costs): string {
     [2, 4, 8, 16, 32].map((replicas) => {
       const load = { revocationsPerSecond: 20, syncsPerSecond: (3 * services) / seconds };
       const times = simulated({ services, replicas, ...load, isOneProcess: false }, costs);
-      return [`${seconds} s`, replicas, ...(times ?? ["too many Syncs", ""])];
+      return [`${seconds} s`, replicas, ...(times ?? ["Overloaded by Syncs", "–"])];
     }),
   );
-  return table(["L", "Replicas", "p50, ms", "p99, ms"], rows);
+  return table(["L", "Instances", "p50 (ms)", "p99 (ms)"], rows);
 }
 
 function checkTable(costs: Costs, fanOut: (name: string) => number): string {
   const rows = [1_000, 5_000].map((services) => {
-    // The benchmark revokes one at a time, and its few Syncs and pulls are in its cost of a message.
+    // The benchmark revokes one session at a time. Its cost per message already includes its few
+    // Syncs and log reads.
     const load = { revocationsPerSecond: 0.001, syncsPerSecond: 0 };
     const tree = { services, replicas: 1, ...load, isOneProcess: true };
     const [p50 = NaN, p99 = NaN] = simulated(tree, { ...costs, pulls: 0 }) ?? [];
     const real50 = fanOut(`SDKs, ${services}: last, p50`);
     const real99 = fanOut(`SDKs, ${services}: last, p99`);
-    return [services, real50, p50, real50 / p50, real99, p99, real99 / p99];
+    return [services, p50, real50 / p50, p99, real99 / p99];
   });
-  const head = ["p50", "p99"].flatMap((p) => [`Measured ${p}, ms`, "Simulated", "Ratio"]);
-  return table(["SDKs", ...head], rows);
+  const head = ["p50", "p99"].flatMap((p) => [
+    `Simulated ${p} (ms)`,
+    `Measured ${p}, relative to simulated`,
+  ]);
+  return table(["Services", ...head], rows);
 }
 
 function simulated(tree: Tree, costs: Costs): number[] | undefined {
@@ -113,9 +109,9 @@ function simulated(tree: Tree, costs: Costs): number[] | undefined {
   return times && [percentile(times, 50), percentile(times, 99)];
 }
 
-function table(head: Row, rows: readonly Row[]): string {
-  return [head, head.map(() => "---"), ...rows]
-    .map((row) => row.map((cell) => (typeof cell === "number" ? formatNumber(cell) : cell)))
-    .map((cells) => `| ${cells.join(" | ")} |`)
-    .join("\n");
+function table(head: readonly string[], rows: readonly Row[]): string {
+  return markdownTable(
+    head,
+    rows.map((row) => row.map((cell) => (typeof cell === "number" ? formatNumber(cell) : cell))),
+  );
 }

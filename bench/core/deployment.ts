@@ -31,7 +31,7 @@ export async function startRedis(
   return { url: server.url, port: server.port, pid: server.pid, admin };
 }
 
-/** The settings of a replica. */
+/** The settings of an authority instance. */
 export interface AuthorityOptions {
   /** The name of its CPU profile. @default its port */
   readonly name?: string;
@@ -47,7 +47,7 @@ export interface AuthorityOptions {
 /** Both guards stay on and cost what they cost, but a stall of the machine fails no run. */
 const PATIENT = { store_wait_max: "10s", event_loop_delay_max: "1m" };
 
-/** Starts a compiled replica that ends with the scenario. Those on one Redis are one deployment. */
+/** Starts a compiled authority instance, which is stopped when the scenario ends. */
 export async function startAuthority(
   bench: Bench,
   redis: Pick<BenchRedis, "url">,

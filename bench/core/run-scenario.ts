@@ -7,7 +7,7 @@ import type { Bench, Findings, Scenario } from "./scenario.js";
 
 const FOLDER = `${ROOT}bench/scenarios`;
 
-/** Lists the scenarios, as `group/name`, that the words name by either or both. No words name all. */
+/** Lists the scenarios that match a group, a name or `group/name`. Without words, lists all. */
 export function findScenarios(words: readonly string[]): string[] {
   const all = readdirSync(FOLDER, { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".ts"))
@@ -15,7 +15,8 @@ export function findScenarios(words: readonly string[]): string[] {
     .sort();
   const named = words.flatMap((word) => {
     const found = all.filter((name) => name === word || name.split("/").includes(word));
-    if (found.length === 0) throw new Error(`No scenario is called ${word}: ${all.join(", ")}`);
+    if (found.length === 0)
+      throw new Error(`Unknown scenario or group "${word}". Valid scenarios: ${all.join(", ")}`);
     return found;
   });
   return words.length === 0 ? all : [...new Set(named)];
@@ -24,11 +25,12 @@ export function findScenarios(words: readonly string[]): string[] {
 /** Loads a scenario by its `group/name`. */
 export async function loadScenario(name: string): Promise<Scenario> {
   const { scenario } = (await import(`${FOLDER}/${name}.ts`)) as { scenario?: Scenario };
-  if (scenario === undefined) throw new Error(`bench/scenarios/${name}.ts exports no scenario`);
+  if (scenario === undefined)
+    throw new Error(`bench/scenarios/${name}.ts does not export "scenario"`);
   return scenario;
 }
 
-/** Runs a scenario and cleans up after it. Throws what it throws, and for a figure that is no number. */
+/** Runs a scenario and cleans up after it. Throws if it fails or a figure is not a number. */
 export async function runScenario(
   scenario: Scenario,
   options: Omit<Bench, "folder" | "defer">,
@@ -49,7 +51,10 @@ export async function runScenario(
     const broken = findings.figures.find(
       ({ samples }) => samples.length === 0 || !(options.quick || samples.every(Number.isFinite)),
     );
-    if (broken) throw new Error(`${broken.name} was not measured: [${broken.samples.join(", ")}]`);
+    if (broken)
+      throw new Error(
+        `The figure "${broken.name}" needs a finite value for each round, but has [${broken.samples.join(", ")}]`,
+      );
     return findings;
   } finally {
     for (const step of cleanUps) await Promise.resolve().then(step).catch(console.error);

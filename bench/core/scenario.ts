@@ -1,31 +1,47 @@
 /**
- * One question and its measurement. Each file `bench/scenarios/<group>/<name>.ts` exports one as
- * `scenario`, so helpers live elsewhere. `run` throws where an answer was wrong, never for a slow one.
+ * One benchmark. Each file `bench/scenarios/<group>/<name>.ts` exports one as `scenario`, so helper
+ * modules must live elsewhere. `run` throws if a response was wrong, but never because it was slow.
  */
 export interface Scenario {
+  /** The heading of the scenario's section in the report. */
+  readonly title: string;
   readonly question: string;
+  /** The figures that the report shows, besides those with a `target`. */
+  readonly tables: readonly Table[];
   run(bench: Bench): Promise<Findings>;
 }
 
-/** The surroundings of one run of a scenario. */
+/** A table in the report. Each cell shows the median of one figure. */
+export interface Table {
+  /** The heading of the first column, which holds the row labels. */
+  readonly heading: string;
+  /** Maps each row's key to its label. */
+  readonly rows: Readonly<Record<string, string>>;
+  /** Maps each column's heading to a figure name, in which `*` stands for the row's key. */
+  readonly columns: Readonly<Record<string, string>>;
+  /** If set, the first column of figures is also drawn as a bar chart with this title. */
+  readonly chart?: string;
+}
+
+/** The context of one run of a scenario. */
 export interface Bench {
-  /** True if the run only shows that the scenario works, in a few seconds. */
+  /** True if the run lasts a few seconds and only checks that the scenario works. */
   readonly quick: boolean;
-  /** A private folder, removed afterwards. */
+  /** A temporary directory that is removed after the run. */
   readonly folder: string;
-  /** The folder for CPU profiles of the replicas, if any are wanted. */
+  /** The directory for CPU profiles of the authority instances, if `--profile` was given. */
   readonly profileFolder: string | undefined;
-  /** Says how far the scenario is. */
+  /** Shows the scenario's progress on the terminal. */
   readonly progress: (text: string) => void;
-  /** Registers a clean-up. They run last first, also after a failure. */
+  /** Registers a cleanup step. The steps run in reverse order, even after a failure. */
   readonly defer: (cleanUp: () => unknown) => void;
 }
 
-/** The results of a scenario. Names are unique in it and stay the same from run to run. */
+/** The results of a scenario. Figure names must be unique and stay the same from run to run. */
 export interface Findings {
   readonly figures: readonly Figure[];
   readonly plots?: readonly Plot[];
-  /** Sentences for the report: the sizes, and what was checked. */
+  /** Paragraphs for the report that describe the method, the sizes and the checks. */
   readonly notes?: readonly string[];
 }
 
@@ -37,19 +53,17 @@ export interface Figure {
   readonly better: "higher" | "lower";
   /** One value for each round. */
   readonly samples: readonly number[];
-  /** Given, the figure is in the table at the top of the report. */
+  /** If set, the report lists the figure by name, and `--compare` fails if it gets worse. */
   readonly target?: Target;
 }
 
-/** A row of the table of targets. Without a bound the figure is only reported. */
+/** The goal for a figure's median. An empty target lists the figure in the report without a goal. */
 export interface Target {
-  /** The letter, a to n. Several figures may share one. */
-  readonly row?: string;
   readonly atLeast?: number;
   readonly atMost?: number;
 }
 
-/** Lines over a numeric axis. Rates and CPU times are drawn as bars without being asked for. */
+/** A line chart with numeric axes. */
 export interface Plot {
   readonly title: string;
   readonly x: Axis;
@@ -58,7 +72,7 @@ export interface Plot {
 }
 
 interface Axis {
-  /** With its unit. */
+  /** The axis label, including the unit. */
   readonly title: string;
   readonly log?: boolean;
 }

@@ -26,13 +26,18 @@ export async function startRemote<Offered extends Calls>(
     ...options,
     onMessage: (answer) => settle?.(answer as Answer),
   });
-  const ended = child.exited.then(() => ({ error: `it has ended\n${child.stderr}` }));
+  const ended = child.exited.then(() => ({
+    error: `the child process has exited\n${child.stderr}`,
+  }));
   await child.waitForLine(/^takes calls$/);
   return {
     child,
     async call(name, ...args): Promise<never> {
       const answered = new Promise<Answer>((resolve) => (settle = resolve));
-      const timer = setTimeout(() => settle?.({ error: "no answer" }), CALL_MS_MAX);
+      const timer = setTimeout(
+        () => settle?.({ error: "the child process did not respond" }),
+        CALL_MS_MAX,
+      );
       child.send({ name, args });
       const answer = await Promise.race([answered, ended]);
       clearTimeout(timer);

@@ -6,7 +6,7 @@ import { createService } from "../../fixtures/services.js";
 import { type Seeded, TENANT } from "../core/seed.js";
 import { inLanes } from "./load.js";
 
-/** The longest bound L, for replicas whose Syncs are not the subject: no stall ends a lease. */
+/** The largest allowed L, so that a stall cannot end a lease in scenarios that do not measure Syncs. */
 export const LONGEST_BOUND = { COATCHECK_MAX_STALENESS: "60000" };
 
 /** Opens an SDK with patience for a busy machine, and waits until its memory may answer. */

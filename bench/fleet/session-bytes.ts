@@ -39,7 +39,11 @@ export async function storeSessions(
   );
   return async () => {
     // A scan also removes the keys that have expired, which Redis does by itself only by and by.
-    assert.equal((await scan(admin, "*}:s:*")).length, count + 1, "Sessions are missing");
+    assert.equal(
+      (await scan(admin, "*}:s:*")).length,
+      count + 1,
+      "Redis does not hold exactly the sessions that were created",
+    );
     await scan(admin, "*");
     let audit = 0;
     for (const key of await scan(admin, "*}:a:*")) {

@@ -45,6 +45,6 @@ export async function runWrk(
   assert(code !== 127, "This scenario needs wrk: apt install wrk, or brew install wrk");
   const [line] = await wrk.waitForLine(/^\{.*/);
   const done = JSON.parse(line) as Served & { failed: number };
-  assert(done.failed === 0, `${done.failed} of ${done.count} failed at ${url}`);
+  assert(done.failed === 0, `${done.failed} of ${done.count} requests to ${url} failed`);
   return done;
 }

@@ -34,7 +34,7 @@ export async function closedLoop(
       const isAnswered = await new Promise<boolean>((resolve) => {
         if (connection?.call(requests.next(), resolve) !== true) resolve(false);
       });
-      if (!isAnswered) throw new Error(`The run is no result: a call of ${requests.path} failed`);
+      if (!isAnswered) throw new Error(`The run is invalid: a call to ${requests.path} failed`);
     } while (performance.now() < endMs);
   }
   try {
@@ -45,7 +45,7 @@ export async function closedLoop(
   }
 }
 
-/** Measures a closed loop on the replicas of one Redis. Throws unless every token was VALID. */
+/** Measures a closed loop on instances that share a Redis. Throws unless every token was VALID. */
 export async function leanRound(
   stages: readonly [Stage, ...Stage[]],
   load: ClosedLoop,

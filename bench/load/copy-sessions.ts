@@ -20,7 +20,7 @@ end`;
 
 /** The sentence for the report of a scenario that uses copies. */
 export const COPIES_NOTE =
-  "1,000 sessions were created through the authority. The others are copies of these, made inside Redis, each with its own id, token, subject digest and index. They are not in the reaper's queue.";
+  "The first 1,000 sessions are created through the authority. The rest are copied inside Redis, each with its own id, token, subject digest and index, and are not in the reaper's expiry queue.";
 
 /** Seeds `count` sessions, a multiple of the hot set, far faster than creating them would. */
 export async function seedByCopying(bench: Bench, stage: Stage, count: number): Promise<Seeded[]> {

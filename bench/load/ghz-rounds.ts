@@ -47,7 +47,7 @@ export async function ghzRound(
 ): Promise<GhzRound> {
   return await measureGhz(stage.processes, async () => {
     const [report] = await runLoad(stage, load, { flags });
-    if (report === undefined) throw new Error(`${load} has no part`);
+    if (report === undefined) throw new Error(`The workload ${load} produced no ghz report`);
     return report;
   });
 }
@@ -67,13 +67,14 @@ export function ghzFigures(sides: Readonly<Record<string, readonly GhzRound[]>>)
   ]);
 }
 
-/** Runs `validate-hot` in nine rounds on replicas of one Redis that differ in their settings. */
+/** Runs `validate-hot` in nine rounds on instances that share a Redis but differ in settings. */
 export async function compareReplicas<Name extends string>(
   bench: Bench,
   redis: BenchRedis,
   stages: Readonly<Record<Name, Stage>>,
 ): Promise<Record<Name, GhzRound[]>> {
-  // A replica that has created sessions has other compiled code, and would be no fair baseline.
+  // Seed through a separate instance: creating sessions changes how V8 optimizes an instance,
+  // which would make the comparison unfair.
   const seeder = await startStage(bench, { name: "seeder", redis });
   const sessions = await seedHotSet(bench, seeder);
   await seeder.child.kill();

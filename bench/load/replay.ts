@@ -48,7 +48,7 @@ export async function replay(
   const reply = String(await redis.admin.call(command, ...args));
   if (us === undefined || !sessions.every(({ subject }) => reply.includes(subject))) {
     throw new Error(
-      `The run is no result: the replayed ${command} did not answer with its sessions`,
+      `The run is invalid: the replayed ${command} command did not return the expected sessions`,
     );
   }
   return { ...round, scriptUs: Number(us) / sessions.length };

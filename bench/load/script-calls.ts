@@ -42,7 +42,7 @@ export async function captureValidation(
     const sessions = asked.filter(({ sessionId }) => sent.words.join().includes(sessionId));
     if (sessions.length > 0) return { ...sent, sessions };
   }
-  throw new Error("No command to Redis named the session that was validated");
+  throw new Error("MONITOR captured no Redis command for the validated session");
 }
 
 /**
@@ -56,7 +56,10 @@ export async function bareReadsOf(
   const { sessionId = "", subject = "" } = sessions[0] ?? {};
   const record = inner.find(([, key]) => key?.includes(sessionId) === true);
   const head = inner.find(([, key]) => key?.includes(sessionId) === false);
-  if (!record || !head) throw new Error("The validate script did not read a record and a head");
+  if (!record || !head)
+    throw new Error(
+      "The captured validation script did not read both a session record and a log head",
+    );
   const values = [await admin.call(record[0] ?? "", ...record.slice(1))].flat();
   const factsAt = values.findIndex((value) => String(value).includes(subject)) + 1;
   const source = `#!lua flags=allow-oom
@@ -84,7 +87,8 @@ export async function asFunction({ admin }: BenchRedis, script: ScriptCall): Pro
   const source = SCRIPT_NAMES.map((name) => loadScript(name)).find(
     (text) => hash("sha1", text) === sha,
   );
-  if (source === undefined) throw new Error("The validate script is none of the store's");
+  if (source === undefined)
+    throw new Error("The captured validation script does not match any of the store's scripts");
   const library = `#!lua name=bench
     redis.register_function{function_name='validate', flags={'allow-oom'}, callback=function(KEYS, ARGV)
     ${source.replace(/^#!.*/, "")}

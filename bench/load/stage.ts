@@ -14,7 +14,7 @@ import type { Bench } from "../core/scenario.js";
 import { type Seeded, seedSessions, TENANT } from "../core/seed.js";
 import type { Site } from "../ghz/seed-load.js";
 
-/** A replica on its Redis, ready for either generator. */
+/** An authority instance and its Redis, ready for either load generator. */
 export interface Stage extends Site, Replica {
   readonly redis: BenchRedis;
   readonly processes: { readonly server: number; readonly Redis: number };
@@ -27,7 +27,7 @@ interface StageOptions extends AuthorityOptions {
   readonly ca?: string;
 }
 
-/** Starts a replica and connects to it. */
+/** Starts an authority instance and connects to it. */
 export async function startStage(bench: Bench, given: StageOptions = {}): Promise<Stage> {
   const redis = given.redis ?? (await startRedis(bench));
   const replica = await startAuthority(bench, redis, { name: "server", ...given });

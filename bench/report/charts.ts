@@ -1,32 +1,28 @@
 import { drawSvg } from "../../fixtures/draw-svg.js";
-import type { Figure, Findings, Plot } from "../core/scenario.js";
+import type { Findings, Plot, Table } from "../core/scenario.js";
 import { median } from "../core/statistics.js";
 import { formatNumber } from "./format.js";
+import { type Row, rowsOf } from "./tables.js";
 
-/** A picture of results, as a specification of Vega-Lite. */
-type Chart = Readonly<Record<string, unknown>> & { readonly title: string };
+/** A Vega-Lite specification. */
+type Chart = Readonly<Record<string, unknown>> & {
+  readonly title: { readonly text: string; readonly subtitle?: string };
+};
 
 const WIDTH = 440;
-const SIDES = {
-  field: "side",
-  type: "nominal",
-  sort: null,
-  title: null,
-  axis: { labelLimit: 360 },
-} as const;
+const OUR_COLOR = "#4292c6";
+const OTHER_COLOR = "#c7ccd1";
 
-/** Lists a scenario's charts: its rates and CPU times where it has several sides, then its own plots. */
-export function chartsOf({ figures, plots = [] }: Findings): Chart[] {
-  const rates = figures.filter(({ unit }) => unit === "/s");
-  const times = figures.flatMap(({ name, unit, samples }) => {
-    const [side, process] = name.split(": CPU of ");
-    return process === undefined || unit !== "µs" ? [] : [{ side, process, us: median(samples) }];
+/** Lists a scenario's charts: a bar chart for each table that asks for one, then its line plots. */
+export function chartsOf(tables: readonly Table[], { figures, plots = [] }: Findings): Chart[] {
+  const bars = tables.flatMap((table) => {
+    const rows = rowsOf(table, figures);
+    const [axisTitle = ""] = Object.keys(table.columns);
+    return table.chart === undefined || rows.length === 0
+      ? []
+      : [barChart(table.chart, axisTitle, rows)];
   });
-  return [
-    ...(rates.length > 1 ? [rateChart(rates)] : []),
-    ...(new Set(times.map(({ side }) => side)).size > 1 ? [cpuChart(times)] : []),
-    ...plots.map(lineChart),
-  ];
+  return [...bars, ...plots.map(lineChart)];
 }
 
 /** Draws a chart as SVG. */
@@ -34,48 +30,39 @@ export async function draw(chart: Chart): Promise<string> {
   return await drawSvg({ ...chart, padding: 12 });
 }
 
-function rateChart(rates: readonly Figure[]): Chart {
-  const values = rates.map(({ name, samples }) => ({
-    side: name,
-    median: median(samples),
-    least: Math.min(...samples),
-    most: Math.max(...samples),
-    label: formatNumber(median(samples)),
-  }));
-  const x = {
-    type: "quantitative",
-    title: "a second",
-    axis: { tickCount: 6 },
-  } as const;
+function barChart(title: string, axisTitle: string, rows: readonly Row[]): Chart {
+  const values = rows.map(({ label, cells: [figure] }) => {
+    const samples = figure?.samples ?? [];
+    return {
+      row: label.replaceAll("`", ""),
+      color: label.includes("Coatcheck") ? OUR_COLOR : OTHER_COLOR,
+      median: median(samples),
+      least: Math.min(...samples),
+      most: Math.max(...samples),
+      label: formatNumber(median(samples)),
+    };
+  });
+  const x = { type: "quantitative", title: axisTitle, axis: { tickCount: 6 } } as const;
+  const color = { field: "color", type: "nominal", scale: null } as const;
   return {
-    title: "Rate: median, least and most",
+    title: {
+      text: title,
+      subtitle: "Bars and numbers show the median. Lines span the slowest to the fastest round.",
+    },
     width: WIDTH,
     view: { stroke: null },
     data: { values },
-    encoding: { y: SIDES },
+    encoding: {
+      y: { field: "row", type: "nominal", sort: null, title: null, axis: { labelLimit: 480 } },
+    },
     layer: [
-      { mark: { type: "bar", color: "#9ecae9" }, encoding: { x: { ...x, field: "median" } } },
+      { mark: "bar", encoding: { x: { ...x, field: "median" }, color } },
       { mark: "rule", encoding: { x: { ...x, field: "least" }, x2: { field: "most" } } },
       {
         mark: { type: "text", align: "left", dx: 4 },
         encoding: { x: { ...x, field: "most" }, text: { field: "label" } },
       },
     ],
-  };
-}
-
-function cpuChart(values: readonly object[]): Chart {
-  return {
-    title: "CPU time for one operation",
-    width: WIDTH,
-    data: { values: values.map((value, order) => ({ ...value, order })) },
-    mark: "bar",
-    encoding: {
-      y: SIDES,
-      x: { field: "us", type: "quantitative", title: "µs", axis: { tickCount: 6 } },
-      color: { field: "process", type: "nominal", sort: null, title: null },
-      order: { field: "order", type: "quantitative" },
-    },
   };
 }
 
@@ -88,7 +75,7 @@ function lineChart({ title, x, y, points }: Plot): Chart {
     (point) => (x.log !== true || point.x > 0) && (y.log !== true || point.y > 0),
   );
   return {
-    title,
+    title: { text: title },
     width: WIDTH,
     height: 240,
     data: { values },

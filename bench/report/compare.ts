@@ -3,13 +3,13 @@ import { median, medianRange } from "../core/statistics.js";
 import { formatFigure } from "./format.js";
 import type { Result, Results } from "./results.js";
 
-/** Two runs of the same code differ by more than the rounds of one run do. */
+/** The relative change that counts as noise. Separate runs vary more than the rounds of one run. */
 const NOISE = 0.08;
-/** Fewer rounds say nothing about their noise. */
+/** The fewest rounds from which the noise of a figure can be estimated. */
 const ROUNDS_MIN = 3;
 
 /**
- * Says what moved beyond the noise. A regression is a scenario that failed, or a ratio or target
+ * Lists the figures that changed beyond the noise. A regression is a scenario that failed, or a ratio or target
  * that got worse or is gone. Absolute figures move with the machine, so they are only listed.
  * Throws if the two have no full run of a scenario in common.
  */
@@ -22,7 +22,8 @@ export function compare(before: Results, after: Results): { lines: string[]; reg
     if (isRegression) regressions += 1;
   }
   function compareScenario(name: string, old: Result, now: Result): void {
-    if (old.machine !== now.machine) say(`${name}: measured on another machine or version`);
+    if (old.machine !== now.machine)
+      say(`${name}: the two runs differ in hardware, Node version or Redis version`);
     for (const was of old.figures) {
       const figure = now.figures.find((each) => each.name === was.name);
       const movement = figure === undefined ? "gone" : movementOf(was, figure);
@@ -38,13 +39,13 @@ export function compare(before: Results, after: Results): { lines: string[]; reg
   }
   for (const name of Object.keys({ ...before, ...after })) {
     const [old, now] = [before[name], after[name]];
-    if (now?.failure !== undefined) say(`${name}: failed`, true);
+    if (now?.failure !== undefined) say(`${name}: the scenario failed`, true);
     else if (old?.mode === "full" && now?.mode === "full") compareScenario(name, old, now);
-    else say(`${name}: not compared, it needs a full run in both`);
+    else say(`${name}: not compared, because one directory has no full run of it`);
   }
   if (compared + regressions === 0)
     throw new Error(
-      "The two folders have no full run of a scenario in common. Runs with --quick or --profile are not compared",
+      "Nothing to compare: the two directories have no full run of the same scenario. Runs with --quick or --profile are not compared",
     );
   return {
     lines: [...lines, `Figures compared: ${compared}. Regressions: ${regressions}.`],

@@ -15,7 +15,7 @@ export function formatFigure({ samples, unit }: Figure): string {
   return `${middle} (${formatNumber(Math.min(...samples))} to ${formatNumber(Math.max(...samples))})`;
 }
 
-/** Writes a figure's bound, and says if its median keeps it. Empty without a bound. */
+/** Formats a figure's target and whether its median reaches it. Empty if there is no target. */
 export function formatVerdict({ target, samples }: Figure): string {
   const { atLeast, atMost } = target ?? {};
   const bounds = [

@@ -12,7 +12,7 @@ interface Circumstances {
   readonly date: string;
   readonly commit: string;
   readonly machine: string;
-  /** Over the minute before it began. */
+  /** The load average over the minute before the run. */
   readonly loadAverage: number;
 }
 
@@ -22,7 +22,7 @@ export interface Result extends Findings, Circumstances {
   /** Only the figures of a full run mean anything. */
   readonly mode: "full" | "quick" | "profiled";
   readonly seconds: number;
-  /** The reason why the latest attempt failed. Everything else is then of the run before it, if any. */
+  /** Why the latest attempt failed. The other fields then describe the previous run, if any. */
   readonly failure?: string;
 }
 

@@ -16,8 +16,11 @@ let sdk = await openSdk(address);
 async function miss(index: number): Promise<void> {
   const session = sessions[index] ?? assert.fail();
   const answer = await sdk.validate(session.token);
-  assert(accepts(answer, session), "A wrong answer");
-  assert(answer.kind === "valid" && answer.source === "authority", "The cache was not cold");
+  assert(accepts(answer, session), "A validation did not return the expected session");
+  assert(
+    answer.kind === "valid" && answer.source === "authority",
+    "A validation was a cache hit, but the cache should have been empty",
+  );
 }
 
 const calls = {

@@ -70,8 +70,14 @@ const calls = {
       await nextTurn();
     }
     const seconds = (performance.now() - startMs) / 1000;
-    assert(sdk.status().counters.misses === misses, "The SDK asked the authority");
-    assert(rivals.nodeRedisMisses() === 0, "node-redis asked Redis");
+    assert(
+      sdk.status().counters.misses === misses,
+      "The SDK had a cache miss, but every lookup should be a hit",
+    );
+    assert(
+      rivals.nodeRedisMisses() === 0,
+      "node-redis had a cache miss, but every lookup should be a hit",
+    );
     return { count, seconds };
   },
 };

@@ -41,7 +41,8 @@ async function live(index: number): Promise<void> {
 async function validateResidents(): Promise<void> {
   for (const each of residents) {
     const answer = await ask(each.token);
-    if (!accepts(answer, each)) assert.fail(`A live session is ${JSON.stringify(answer)}`);
+    if (!accepts(answer, each))
+      assert.fail(`A live session should be valid, but the result was ${JSON.stringify(answer)}`);
   }
   counts.validations += residents.length;
 }

@@ -33,7 +33,7 @@ let size = 0;
 let holders = new Set<SessionClient>();
 
 function note(watcher: number, arrivals: Arrivals | undefined): void {
-  assert(arrivals && !arrivals.heard.has(watcher), "A watcher heard of the wrong revocation");
+  assert(arrivals && !arrivals.heard.has(watcher), "A watcher received an unexpected revocation");
   arrivals.heard.add(watcher);
   if (arrivals.heard.size === 1) arrivals.firstMs = sharedMs();
   if (arrivals.heard.size < size) return;

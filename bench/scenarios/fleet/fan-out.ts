@@ -14,10 +14,11 @@ import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { openApi, startBare } from "../../fleet/start-bare.js";
 import { revoke } from "../../fleet/streams.js";
+import { formatNumber } from "../../report/format.js";
 
 interface Size {
   readonly watchers: number;
-  /** In each round. */
+  /** The number of revocations in each round. */
   readonly revocations: number;
 }
 
@@ -28,17 +29,40 @@ const SIZES: readonly Size[] = [
   { watchers: 5_000, revocations: 10 },
 ];
 const QUICK_SIZES: readonly Size[] = [{ watchers: 20, revocations: 10 }];
+const LEGENDS = {
+  bare: "Baseline: plain grpc-js",
+  streams: "Coatcheck to raw streams",
+  SDKs: "Coatcheck to SDK clients",
+};
 /** The pause before each revocation, in ms, so that none is coalesced with the one before. */
 const PAUSE_MS = 6;
 
-/** The times from each call until the first watcher knew, and the last, in ms. */
+/** The times in ms from each call until the first and the last watcher received the event. */
 interface Round extends Throughput {
   readonly first: readonly number[];
   readonly last: readonly number[];
 }
 
 export const scenario: Scenario = {
-  question: "How long after RevokeSession is called does the last of many watchers know?",
+  title: "Revocation fan-out",
+  question:
+    "How long after RevokeSession is called does the last of many clients receive the event?",
+  tables: [
+    {
+      heading: "Clients",
+      rows: {
+        "1": "1",
+        "100": "100",
+        "1000": "1,000",
+        "5000": "5,000",
+      },
+      columns: {
+        "SDK clients, p50": "SDKs, *: last, p50",
+        "SDK clients, p99": "SDKs, *: last, p99",
+        "Baseline, p99": "bare, *: last, p99",
+      },
+    },
+  ],
   async run(bench) {
     // Each SDK has two connections of its own here.
     const options = { env: LONGEST_BOUND, limits: { connections_max: 20_000 } };
@@ -58,28 +82,35 @@ export const scenario: Scenario = {
         streams: ({ isWarmUp }) => streams(size, isWarmUp),
         SDKs: ({ isWarmUp }) => sdks(size, isWarmUp),
       });
-      const target = watchers === 1_000 || bench.quick ? { row: "f", atLeast: 0.6 } : undefined;
+      const target = watchers === 1_000 || bench.quick ? { atLeast: 0.6 } : undefined;
       for (const side of ["streams", "SDKs"] as const) {
         const times = [lastOf("bare", rounds.bare, 99), lastOf(side, rounds[side], 99)] as const;
-        const name = `revoke → last of ${watchers}, p99: bare fan-out / ours to ${side}`;
+        const name = `Baseline's p99 divided by Coatcheck's, with ${formatNumber(watchers)} ${side === "SDKs" ? "SDK clients" : "raw streams"}`;
         figures.push({ ...ratio(name, times, target), better: "higher" });
       }
-      for (const [series, each] of Object.entries(rounds)) {
-        figures.push(...figuresOf(`${series}, ${watchers}`, each));
-        points.push({ series, x: watchers, y: median(lastOf(series, each, 50).samples) });
+      for (const side of ["bare", "streams", "SDKs"] as const) {
+        figures.push(...figuresOf(`${side}, ${watchers}`, rounds[side]));
+        const y = median(lastOf(side, rounds[side], 50).samples);
+        points.push({ series: LEGENDS[side], x: watchers, y });
       }
     }
     const [x, y] = [
-      { title: "watchers", log: true },
-      { title: "p50, ms", log: true },
+      { title: "Receivers", log: true },
+      { title: "p50 (ms)", log: true },
     ];
     return {
       figures,
-      plots: [{ title: "From the call to the last watcher", x, y, points }],
+      plots: [
+        {
+          title: "Time from the RevokeSession call until the last receiver has the event",
+          x,
+          y,
+          points,
+        },
+      ],
       notes: [
-        "bare: grpc-js writes a recorded message to streams that decode nothing. streams: a replica on Redis, and the same receivers. SDKs: a replica on Redis, and real SDKs with L = 60 s. The watchers of a side share one process, and no connection.",
-        "Each watcher heard of each revocation once. Up to ten SDKs had the session cached, and no longer accepted it at that instant. CPU times are for one message to one watcher.",
-        `Revocations in a round, by size: ${sizes.map((size) => size.revocations).join(", ")}. Of fewer than 100, p99 is the slowest.`,
+        "One authority instance sends each revocation either to SDK clients with L = 60 s, or to raw gRPC streams that decode nothing. The baseline is a plain grpc-js server that writes a recorded message to raw streams. All receivers of a setup run in one process, each with its own connection, so the times include their work.",
+        `Every receiver got each revocation exactly once. Up to ten clients had the session cached, and they stopped accepting it when the event arrived. From the fewest clients to the most, a round has ${new Intl.ListFormat("en-GB").format(sizes.map((size) => String(size.revocations)))} revocations. In a round with fewer than 100, p99 is the slowest revocation.`,
       ],
     };
   },

@@ -11,13 +11,27 @@ import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { openApi } from "../../fleet/start-bare.js";
 import { revoke } from "../../fleet/streams.js";
+import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
-  question: "How long until 2,000 SDKs that reconnect at the same instant have caught up?",
+  title: "Mass reconnection",
+  question: "How long do 2,000 clients take to catch up after they all reconnect at once?",
+  tables: [
+    {
+      heading: "Measurement",
+      rows: {
+        "until all have caught up": "Until the last client has caught up",
+      },
+      columns: {
+        Time: "*",
+      },
+    },
+  ],
   async run(bench) {
     const [count, herds] = bench.quick ? [30, 1] : [2_000, 3];
     const redis = await startRedis(bench);
-    // Without a replica that has followed the log, a new one opens a generation and resets all.
+    // Keep one instance running. Without an instance that has followed the log, the replacement
+    // would start a new generation and reset every client.
     await startAuthority(bench, redis, { env: LONGEST_BOUND });
     let replica = await startAuthority(bench, redis, { env: LONGEST_BOUND });
     const { address, port } = replica;
@@ -45,7 +59,7 @@ export const scenario: Scenario = {
       );
       const after = await sdks.call("counters");
       assert(after.streamsOpened - before.streamsOpened >= count, "Not every SDK reconnected");
-      assert.equal(after.resets, before.resets, "An SDK lost its place in the log");
+      assert.equal(after.resets, before.resets, "An SDK client was reset");
     }
     return {
       figures: [
@@ -59,8 +73,7 @@ export const scenario: Scenario = {
         cpuOf("reconnection", rounds, "SDKs"),
       ],
       notes: [
-        `The one process of ${count} SDKs is stopped, their replica is killed and replaced, a session is revoked, and the process goes on. L is 60 s.`,
-        "At the end each had a new stream and a valid lease, had heard of that revocation once, and had no reset.",
+        `The scenario pauses a process with ${formatNumber(count)} SDK clients, kills and replaces their authority instance, revokes a session, and resumes the process. L is 60 s. Afterwards, every client had a new stream and a valid lease, and had received the revocation exactly once. No client was reset.`,
       ],
     };
   },

@@ -14,9 +14,27 @@ import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { openApi, startBare } from "../../fleet/start-bare.js";
 import { revoke } from "../../fleet/streams.js";
+import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
-  question: "In health, for how long after RevokeSession's OK does another service still accept?",
+  title: "Staleness in normal operation",
+  question: "When nothing fails, how long does another service keep accepting a revoked session?",
+  tables: [
+    {
+      heading: "Revocations per second",
+      rows: {
+        "1/s": "1",
+        "200/s": "200",
+        "2000/s": "2,000",
+      },
+      columns: {
+        "After the OK, p50": "*: OK → dropped, p50",
+        "After the OK, p99": "*: OK → dropped, p99",
+        "After the call started, p50": "*: call → dropped, p50",
+        "After the call started, p99": "*: call → dropped, p99",
+      },
+    },
+  ],
   async run(bench) {
     const redis = await startRedis(bench);
     const { address, child } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
@@ -59,7 +77,7 @@ export const scenario: Scenario = {
     return {
       figures: [
         ratio(
-          "OK → last acceptance at 200 revocations/s / bare round trip, both p99",
+          "p99 after the OK at 200 revocations per second, relative to the baseline's p99",
           [
             latency(
               "ours",
@@ -68,7 +86,7 @@ export const scenario: Scenario = {
             ),
             roundTrip,
           ],
-          { row: "m", atMost: 2 },
+          { atMost: 2 },
         ),
         latency("bare round trip", bare, 50),
         roundTrip,
@@ -80,7 +98,7 @@ export const scenario: Scenario = {
             ...[50, 99].map((percent) => latency(`${side}: OK → dropped`, afterOk, percent)),
             ...[50, 99].map((percent) => latency(`${side}: call → dropped`, afterCall, percent)),
             cost(`${side}: dropped after the OK`, "%", late),
-            // At 1/s the CPU time is that of an idle replica.
+            // At one revocation per second, the CPU time would only show an idle instance.
             ...(side === "1/s"
               ? []
               : [
@@ -92,8 +110,8 @@ export const scenario: Scenario = {
         }),
       ],
       notes: [
-        "The SDK is a process of its own and had each session cached. The last acceptance is the instant at which it dropped the session, checked by peek; one before the OK counts as 0.",
-        `A round has ${few}, ${some} and ${many} revocations, sent by the clock; the rates that were reached are above. The baseline echoes a recorded message 200 times a second on a grpc-js stream.`,
+        "An SDK client in its own process caches each session. The scenario records when the client stops accepting the session, and confirms that with `peek`. A value of 0 means that this happened before the revoking caller received its OK.",
+        `At the three rates, a round has ${few}, ${some} and ${formatNumber(many)} revocations, sent on a fixed schedule. The baseline is the round trip of a recorded message on a plain grpc-js stream, 200 times per second.`,
       ],
     };
   },

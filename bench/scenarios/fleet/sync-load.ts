@@ -13,7 +13,32 @@ import { startRemote } from "../../fleet/remote.js";
 const BOUND_MS = 10_000;
 
 export const scenario: Scenario = {
-  question: "What do 2,000 SDKs cost a replica and Redis while nothing happens?",
+  title: "Idle clients",
+  question: "What do 2,000 idle clients cost an authority instance and Redis?",
+  tables: [
+    {
+      heading: "Clients",
+      rows: {
+        "500": "500",
+        "2000": "2,000",
+      },
+      columns: {
+        "Syncs per second": "Syncs of * SDKs",
+        "Authority CPU per Sync": "Syncs of * SDKs: CPU of server",
+        "Redis CPU per Sync": "Syncs of * SDKs: CPU of Redis",
+      },
+    },
+    {
+      heading: "Memory in the instance",
+      rows: {
+        rss: "Resident memory",
+        heap: "Heap",
+      },
+      columns: {
+        "Per client": "* of the instance per SDK client",
+      },
+    },
+  ],
   async run(bench) {
     const redis = await startRedis(bench);
     const boundMs = bench.quick ? 3_000 : BOUND_MS;
@@ -33,7 +58,7 @@ export const scenario: Scenario = {
             const before = await sdks.call("counters");
             await sleep(boundMs / 3);
             const after = await sdks.call("counters");
-            assert.equal(after.resets, before.resets, "An SDK lost its place in the log");
+            assert.equal(after.resets, before.resets, "An SDK client was reset");
             const failed = after.syncFailures - before.syncFailures;
             failures += failed;
             return { count: after.syncs - before.syncs - failed };
@@ -50,14 +75,14 @@ export const scenario: Scenario = {
           throughputFigures({ [`Syncs of ${size} SDKs`]: syncs }),
         ),
         ...(["heap", "rss"] as const).map((kind) =>
-          cost(`${kind} of the replica for each SDK`, "B", [
+          cost(`${kind} of the instance per SDK client`, "B", [
             (many.memory[kind] - few.memory[kind]) / (many.size - few.size),
           ]),
         ),
       ],
       notes: [
-        `L is ${boundMs / 1000} s. ${failures} Syncs failed and are not counted. No SDK had a reset, and each had a stream and a valid lease afterwards. CPU times are all that the process did, for each Sync: progress messages, pings and pulls of the log are in them.`,
-        "Memory is the growth between the two sizes, after garbage collection: a watcher and two connections.",
+        `L is ${boundMs / 1000} s. CPU per Sync is the process's total CPU time divided by the number of successful Syncs, so it includes progress messages, pings and reads of the log. There were ${failures} failed Syncs. No client was reset, and every client had a stream and a valid lease afterwards.`,
+        "Memory per client is the growth between the two sizes after garbage collection. Each client has one watch stream and two connections.",
       ],
     };
   },

@@ -10,7 +10,29 @@ import { seedHotSet, startStage } from "../../load/stage.js";
 import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
-  question: "What does each kind of call cost under the kit's configurations?",
+  title: "Cost of each call",
+  question:
+    "How many calls of each kind can one authority instance serve, and how much CPU does each use?",
+  tables: [
+    {
+      heading: "Call",
+      rows: {
+        "validate-hot": "Validate, among 1,000 sessions",
+        "validate-uniform": "Validate, with a touch each time",
+        batch: "Validate a batch of 64 tokens",
+        create: "Create, evicting an older session",
+        rotate: "Rotate",
+        revoke: "Revoke",
+      },
+      columns: {
+        "Calls per second": "*",
+        p50: "*: p50",
+        p99: "*: p99",
+        "Authority CPU": "*: CPU of server",
+        "Redis CPU": "*: CPU of Redis",
+      },
+    },
+  ],
   async run(bench) {
     const stage = await startStage(bench);
     const config = { policies: { default: { touch_interval: "0s" } } };
@@ -34,7 +56,7 @@ export const scenario: Scenario = {
     const rounds = await interleave(bench, 3, {
       "validate-hot": timed("validate-hot"),
       "validate-uniform": async (round) => {
-        // ghz begins with the first request each time, and a round does not get through all.
+        // ghz always starts at the first request and a round sends only some, so pick a new order.
         await seedLoad(wide, "validate-uniform", {
           sessions: copies.map((each) => copies[randomInt(copies.length)] ?? each),
         });
@@ -49,13 +71,13 @@ export const scenario: Scenario = {
     return {
       figures: [
         ...others.map((load) =>
-          ratio(`${load} / validate-hot, calls a second`, rates(rounds, load, "validate-hot")),
+          ratio(`Rate of ${load}, relative to validate-hot`, rates(rounds, load, "validate-hot")),
         ),
         ...ghzFigures(rounds),
       ],
       notes: [
-        "Figures are for one call: a batch has 64 tokens, and each creation evicts a session.",
-        `validate-uniform draws from ${formatNumber(copies.length)} sessions and writes every use, as happens where a session is asked about less than once a minute. ${COPIES_NOTE}`,
+        "ghz runs each workload of the load-testing kit against a single instance. The instance is saturated, so the latencies include queueing. CPU times are per call.",
+        `The workload with a touch each time picks from ${formatNumber(copies.length)} sessions and records the activity in Redis on every validation, as happens if a session is validated less than once a minute. ${COPIES_NOTE}`,
       ],
     };
   },

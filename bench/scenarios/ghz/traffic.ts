@@ -10,9 +10,37 @@ import { startStage } from "../../load/stage.js";
 import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
-  question: "What do the kit's longer loads show: open streams, mixed calls, and rising steps?",
+  title: "Mixed and rising load",
+  question:
+    "How does an authority instance handle many open streams, mixed calls and a rising load?",
+  tables: [
+    {
+      heading: "Workload",
+      rows: {
+        watch: "Open streams (`watch`)",
+        mixed: "Mixed calls (`mixed`)",
+      },
+      columns: {
+        "Authority CPU": "*: server busy",
+        "Redis CPU": "*: Redis busy",
+      },
+    },
+    {
+      heading: "Call in the mixed workload",
+      rows: {
+        "validate-hot": "Validate",
+        create: "Create",
+        rotate: "Rotate",
+        revoke: "Revoke",
+      },
+      columns: {
+        p50: "mixed: * p50",
+        p99: "mixed: * p99",
+      },
+    },
+  ],
   async run(bench) {
-    // A stream has a sixth of the bound to open, which a busy machine may miss.
+    // A stream must open within L/6, which a busy machine may miss with the default L.
     const stage = await startStage(bench, {
       env: bench.quick ? { COATCHECK_MAX_STALENESS: "30000" } : {},
     });
@@ -38,6 +66,9 @@ export const scenario: Scenario = {
     );
 
     const unary = mixed.reports.filter(({ name }) => name !== "watch");
+    const rates = unary
+      .map((part) => `${part.name} ${formatNumber(part.count / part.seconds)}`)
+      .join(", ");
     const seconds = bySecond(stepped.reports.flatMap(({ calls }) => calls)).slice(0, 10);
     return {
       figures: [
@@ -49,9 +80,9 @@ export const scenario: Scenario = {
       ],
       plots: [
         {
-          title: "Latency of OK calls under ghz's steps",
-          x: { title: "calls/s asked of ghz" },
-          y: { title: "ms", log: true },
+          title: "Latency of successful validations as ghz raises the load",
+          x: { title: "Requested calls per second" },
+          y: { title: "Latency (ms)", log: true },
           points: [50, 99].flatMap((p) =>
             seconds.map((calls, at) => ({
               series: `p${p}`,
@@ -62,9 +93,8 @@ export const scenario: Scenario = {
         },
       ],
       notes: [
-        `One run of each. The authority counted ${watch.reports[0]?.count ?? 0} streams open at once, and none ended early.`,
-        `Mixed, calls a second: ${unary.map((part) => `${part.name} ${formatNumber(part.count / part.seconds)}`).join(", ")}.`,
-        "On one machine the knee of the steps is also that of ghz. server/load-curve has the server's own.",
+        `ghz runs the \`watch\`, \`mixed\` and \`stepped\` workloads of the load-testing kit once each. In \`watch\`, ${formatNumber(watch.reports[0]?.count ?? 0)} streams were open at once, and none ended early. The \`mixed\` workload reached these calls per second: ${rates}.`,
+        "The plot shows the `stepped` workload. ghz shares the machine with the authority, so the rise in latency also reflects the limit of ghz itself.",
       ],
     };
   },

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { startAuthority, startRedis } from "../../core/deployment.js";
-import type { Bench, Figure, Findings, Scenario } from "../../core/scenario.js";
+import type { Bench, Figure, Findings, Scenario, Target } from "../../core/scenario.js";
 import { ratio } from "../../core/statistics.js";
 import { cost } from "../../fleet/figures.js";
 import { type Memory, MEMORY_FLAGS, readMemory } from "../../fleet/memory.js";
@@ -12,16 +12,46 @@ import { type SessionBytes, storeSessions } from "../../fleet/session-bytes.js";
 import { fitSlope } from "../../fleet/slope.js";
 import { attributesOf, DEVICE } from "../../lib/own-redis.js";
 
-/** The share of the readings that is left out: a replica keeps five minutes of events. */
+/** The share of readings that the fit ignores, while the instance collects five minutes of events. */
 const WARM_UP_SHARE = 1 / 2;
 /** The sessions that are created, rotated and revoked in a second. */
 const LIVES_PER_SECOND = 20;
+const LABELS = { server: "Authority", SDK: "SDK", rss: "resident memory", heap: "heap" };
 
 export const scenario: Scenario = {
-  question: "Does memory grow in ten minutes of load, and what is left of a session in Redis then?",
+  title: "Memory",
+  question:
+    "Does memory grow during ten minutes of load, and how much Redis memory does a session use?",
+  tables: [
+    {
+      heading: "Memory",
+      rows: {
+        "Authority resident memory": "Authority resident memory",
+        "Authority heap": "Authority heap",
+        "SDK resident memory": "SDK resident memory",
+        "SDK heap": "SDK heap",
+      },
+      columns: {
+        "At the end": "*: at the end",
+        Growth: "*: growth",
+      },
+    },
+    {
+      heading: "Redis memory per session",
+      rows: {
+        "no attributes": "No attributes",
+        "a device and 200 B": "A device and 200 B of attributes",
+      },
+      columns: {
+        "When created": "Redis memory per session with *: when created",
+        "After ten minutes": "Redis memory per session with *: after 10 minutes",
+        "Audit entry (included)": "Redis memory per session with *: audit entry",
+      },
+    },
+  ],
   async run(bench) {
     const count = bench.quick ? 100 : 10_000;
-    bench.progress(`creating twice ${count} sessions`);
+    bench.progress(`creating two sets of ${count} sessions`);
     const plain = await storeSessions(bench, count, {});
     const plainAtFirst = await plain();
     const attributes = Object.fromEntries(attributesOf(200));
@@ -37,7 +67,7 @@ export const scenario: Scenario = {
       plots,
       notes: [
         ...notes,
-        `${count} sessions of each shape lay in a deployment of their own meanwhile. Their bytes are the growth of used_memory, so every record counts.`,
+        `To measure Redis memory, a separate deployment holds ${exact(count)} sessions of each kind. The figure is the growth of \`used_memory\` per session, so it includes every key. A session uses less after ten minutes, when its creation's idempotency record has expired.`,
       ],
     };
   },
@@ -68,7 +98,7 @@ async function soak(bench: Bench): Promise<Required<Findings>> {
   );
   const lines = (["server", "SDK"] as const).flatMap((process) =>
     (["rss", "heap"] as const).map((kind) => {
-      const series = `${kind} of the ${process}`;
+      const series = `${LABELS[process]} ${LABELS[kind]}`;
       const points = readings.map((at) => ({ series, x: at.minute, y: at[process][kind] / 1e6 }));
       return { series, kind, points, ...fitSlope(points.slice(turns * WARM_UP_SHARE)) };
     }),
@@ -76,39 +106,43 @@ async function soak(bench: Bench): Promise<Required<Findings>> {
   return {
     figures: lines.flatMap(({ series, kind, points, slope, upper }) => [
       {
-        ...cost(`${series}: upper 95 % bound of its slope`, "MB/min", [upper]),
-        ...(kind === "rss" && { target: { row: "k", atMost: 1 } }),
+        ...cost(`${series}: growth, upper 95% confidence bound`, "MB/min", [upper]),
+        ...(kind === "rss" && { target: { atMost: 1 } }),
       },
-      cost(`${series}: slope`, "MB/min", [slope]),
+      cost(`${series}: growth`, "MB/min", [slope]),
       cost(`${series}: at the end`, "MB", [points.at(-1)?.y ?? NaN]),
     ]),
     plots: [
       {
         title: "Memory after garbage collection",
-        x: { title: "minutes" },
+        x: { title: "Minutes" },
         y: { title: "MB" },
         points: lines.flatMap(({ points }) => points),
       },
     ],
     notes: [
-      `${lives} of ${(LIVES_PER_SECOND * turns * intervalMs) / 1000} planned sessions were created, rotated and revoked, and checked by a second SDK after each step. ${validations} other validations were right, and ${watchers} SDKs came, heard of a revocation and went. ${unavailable} answers were "unavailable", and were asked for again.`,
-      "The slope leaves out the first half, in which a replica gathers the five minutes of events that it keeps for a failover. Caches of 500 entries and rings of 256 events are full by then, if the machine kept up with the plan.",
+      `The load created, rotated and revoked ${exact(lives)} sessions (${exact((LIVES_PER_SECOND * turns * intervalMs) / 1000)} were planned), and a second client checked each step. Another ${exact(validations)} validations were correct, and ${exact(watchers)} short-lived clients each connected, received a revocation and closed. Validations that returned \`unavailable\` were retried, which happened ${unavailable} times.`,
+      "The growth is fitted to the second half of the run. During the first half, the instance collects the five minutes of events that it retains for a failover, and the caches (500 entries) and event buffers (256 events) fill up.",
     ],
   };
+}
+
+function exact(count: number): string {
+  return count.toLocaleString("en-US");
 }
 
 function bytesFigures(
   shape: string,
   [atFirst, later]: readonly [SessionBytes, SessionBytes],
-  bound = {},
+  bound: Target = {},
 ): Figure[] {
-  const name = `Redis for a session with ${shape}`;
-  const first = cost(`${name}: at first`, "B", [atFirst.all]);
+  const name = `Redis memory per session with ${shape}`;
+  const first = cost(`${name}: when created`, "B", [atFirst.all]);
   const lasting = cost(`${name}: after 10 minutes`, "B", [later.all]);
   return [
     first,
-    { ...lasting, target: { row: "n", ...bound } },
-    cost(`${name}: audit trail in that`, "B", [later.audit]),
-    ratio(`${name}: after 10 minutes / at first`, [lasting, first], { row: "n" }),
+    { ...lasting, target: bound },
+    cost(`${name}: audit entry`, "B", [later.audit]),
+    ratio(`${name}: after 10 minutes, relative to when created`, [lasting, first]),
   ];
 }

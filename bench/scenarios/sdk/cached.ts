@@ -6,11 +6,32 @@ import { needRivals } from "../../fleet/apps.js";
 import type { LookUps } from "../../fleet/processes/look-ups.js";
 import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
+import { formatNumber } from "../../report/format.js";
 
 type Way = Parameters<LookUps["run"]>[0];
 
 export const scenario: Scenario = {
-  question: "What does an answer from the SDK's memory cost, beside what services do today?",
+  title: "Cache hits",
+  question:
+    "How fast is a validation from the SDK's cache, compared with other ways to check a session?",
+  tables: [
+    {
+      heading: "Lookup",
+      rows: {
+        validate: "Coatcheck `validate`, cache hit",
+        peek: "Coatcheck `peek` (synchronous)",
+        "SHA-256 + Map.get": "Baseline: SHA-256 and `Map.get` only",
+        "node-redis cache": "node-redis client-side cache",
+        "ioredis GET + PEXPIRE": "Redis `GET` and `PEXPIRE` with ioredis",
+        "jose EdDSA": "JWT verification (EdDSA) with jose",
+      },
+      columns: {
+        "Lookups per second": "*",
+        "CPU per lookup": "*: CPU of service",
+      },
+      chart: "Session lookups per second in one Node process",
+    },
+  ],
   async run(bench) {
     needRivals();
     const [sessions, ms] = bench.quick ? [100, 50] : [1_000, 400];
@@ -31,23 +52,22 @@ export const scenario: Scenario = {
       "node-redis cache": side("node-redis cache"),
       "ioredis GET + PEXPIRE": side("ioredis GET + PEXPIRE", { Redis: redis.pid }),
     });
-    function compare(ours: Way, other: Way, target: Target): Figure {
-      return ratio(`cached ${ours} / ${other}`, rates(rounds, ours, other), target);
+    function compare(ours: Way, other: Way, target?: Target): Figure {
+      const name = `Rate of cached ${ours}, relative to ${other}`;
+      return ratio(name, rates(rounds, ours, other), target);
     }
     return {
       figures: [
-        compare("validate", "SHA-256 + Map.get", { row: "d", atLeast: 0.65 }),
-        compare("peek", "SHA-256 + Map.get", { row: "d", atLeast: 0.85 }),
-        compare("peek", "jose EdDSA", { row: "e", atLeast: 60 }),
-        compare("peek", "createHash + Map.get", {}),
+        compare("validate", "SHA-256 + Map.get", { atLeast: 0.65 }),
+        compare("peek", "SHA-256 + Map.get", { atLeast: 0.85 }),
+        compare("peek", "jose EdDSA", { atLeast: 60 }),
+        compare("peek", "createHash + Map.get"),
         compare("peek", "node-redis cache", {}),
         compare("validate", "ioredis GET + PEXPIRE", {}),
         ...throughputFigures(rounds),
       ],
       notes: [
-        `One process looks up ${sessions} sessions in turn. Each answer was of the right subject, and neither cache missed.`,
-        "SHA-256 is crypto.hash, the fastest way that Node has; createHash is the usual one.",
-        "The others hold what the session was created with, as JSON, and parse it. jose and ioredis, with auto-pipelining, have 300 look-ups in flight.",
+        `One process looks up ${formatNumber(sessions)} sessions in turn. Every lookup returned the right subject, and neither cache had a miss. The baseline hashes the token with \`crypto.hash\`, Node's fastest method, and reads a \`Map\`. The other libraries store the session as JSON and parse it. jose and ioredis (with auto-pipelining) have 300 lookups in flight.`,
       ],
     };
   },

@@ -7,9 +7,45 @@ import { timeEach } from "../../fleet/load.js";
 import type { ColdSdk } from "../../fleet/processes/cold-sdk.js";
 import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
+import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
-  question: "How fast does an SDK fill an empty cache, and how much memory does an entry take?",
+  title: "Cache misses",
+  question:
+    "How fast does the SDK fill an empty cache, and how much memory does a cached session use?",
+  tables: [
+    {
+      heading: "256 concurrent cache misses",
+      rows: {
+        "batching on": "With batching (the default)",
+        "batching off": "With `batching: false`",
+      },
+      columns: {
+        "Validations per second": "*",
+      },
+    },
+    {
+      heading: "One call at a time",
+      rows: {
+        miss: "`validate` that misses the cache",
+        create: "`create`",
+        "PING of Redis": "Redis `PING`, for comparison",
+      },
+      columns: {
+        p50: "single *, p50",
+        p99: "single *, p99",
+      },
+    },
+    {
+      heading: "Memory in the SDK",
+      rows: {
+        "heap of a cached entry": "One cached session",
+      },
+      columns: {
+        Heap: "*",
+      },
+    },
+  ],
   async run(bench) {
     const count = bench.quick ? 256 : 5_120;
     const redis = await startRedis(bench);
@@ -40,13 +76,13 @@ export const scenario: Scenario = {
     return {
       figures: [
         ratio(
-          "256 concurrent cold validations, batching on / off",
+          "Rate of cache misses with batching, relative to no batching",
           rates(rounds, "batching on", "batching off"),
-          { row: "c", atLeast: 4 },
+          { atLeast: 4 },
         ),
         ...throughputFigures(rounds),
         ...Object.entries(lone).flatMap(([name, times]) =>
-          [50, 99].map((percent) => latency(`lone ${name}`, times, percent)),
+          [50, 99].map((percent) => latency(`single ${name}`, times, percent)),
         ),
         cost(
           "heap of a cached entry",
@@ -60,8 +96,7 @@ export const scenario: Scenario = {
         ),
       ],
       notes: [
-        `A new SDK validates ${count} sessions, each once. Each answer was valid, of the right subject, and from the authority.`,
-        "Beside the session, an entry has the digest, revisions, its places in the indexes and a use that waits to be reported.",
+        `A new client validates ${formatNumber(count)} sessions once each. Every result came from the authority and was valid for the right subject. The memory of a cached session includes its token digest, revisions, index entries and a pending touch.`,
       ],
     };
   },

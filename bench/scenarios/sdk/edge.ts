@@ -23,10 +23,11 @@ import { cost } from "../../fleet/figures.js";
 import { inLanes } from "../../fleet/load.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { runWrk, type Served } from "../../fleet/wrk.js";
+import { formatNumber } from "../../report/format.js";
 
 interface Side {
   readonly name: string;
-  /** The side of the same proxy that asks nobody. */
+  /** The name of the side that runs the same proxy without a session check. */
   readonly baseline?: string;
   readonly url: string;
   readonly cookies: readonly string[];
@@ -38,7 +39,31 @@ type Rounds = Record<string, (Served & Throughput)[]>;
 const RIVAL = "nginx with express-session";
 
 export const scenario: Scenario = {
-  question: "What does the edge add to a request through a proxy, and how many can one answer?",
+  title: "The edge behind a proxy",
+  question:
+    "How much latency does the edge add to a proxied request, and how many requests can it check?",
+  tables: [
+    {
+      heading: "Setup",
+      rows: {
+        "the edge alone": "Coatcheck edge without a proxy",
+        "the edge alone, with assertions": "Coatcheck edge without a proxy, with signed assertions",
+        "nginx alone": "nginx without a session check",
+        "nginx with the edge": "nginx with the Coatcheck edge",
+        "nginx with express-session": "nginx with express-session",
+        "Caddy alone": "Caddy without a session check",
+        "Caddy with the edge": "Caddy with the Coatcheck edge",
+        "Envoy alone": "Envoy without a session check",
+        "Envoy with the edge": "Envoy with the Coatcheck edge",
+      },
+      columns: {
+        "Requests per second": "*",
+        "Added p50 latency, 1 connection": "*: added latency at 1 connection, p50",
+        "Added p50 latency, 50 connections": "*: added latency at 50 connections, p50",
+      },
+      chart: "Requests per second with and without a session check",
+    },
+  ],
   async run(bench) {
     const users = bench.quick ? 10 : 1_000;
     const sides = await openSides(bench, users);
@@ -49,7 +74,9 @@ export const scenario: Scenario = {
     const few = sides.filter(({ name }) => !/assertions|^the edge/.test(name));
     const lone = await load(bench, few, { rounds: 3, flags: ["-c1", "-d1s"] });
     function compare(over: string, under?: string): Figure[] {
-      return under === undefined ? [] : [ratio(`${over} / ${under}`, rates(full, over, under))];
+      return under === undefined
+        ? []
+        : [ratio(`Rate of ${over}, relative to ${under}`, rates(full, over, under))];
     }
     return {
       figures: [
@@ -60,10 +87,8 @@ export const scenario: Scenario = {
         ...throughputFigures(full),
       ],
       notes: [
-        `The configurations of server/edge with one worker each, under wrk with the cookies of ${users} users in turn. The service is an nginx that answers 200.`,
-        "A proxy alone is the same process on its route /login, which asks nobody. The edge alone is asked by wrk, over HTTP.",
-        "Each connection sends its next request at once. So 50 saturate a side, and most of their latency is queueing.",
-        "No request failed or was refused, and one without a cookie was.",
+        `Each proxy runs its configuration from \`server/edge\` with one worker, in front of an nginx that returns 200. wrk sends the cookies of ${formatNumber(users)} users in turn. No request with a cookie failed, and a request without a cookie was rejected.`,
+        "Added latency is relative to the same proxy on a route without a session check. Fifty connections saturate every setup, so most of their latency is queueing.",
       ],
     };
   },
@@ -91,7 +116,7 @@ async function load(
   );
 }
 
-/** The latency of a side, less that of its baseline in the same round if it has one. */
+/** Returns a side's latency. If it has a baseline, that latency is subtracted in each round. */
 function latencies({ name, baseline }: Side, rounds: Rounds, width: string): Figure[] {
   const kind = baseline === undefined ? "latency" : "added latency";
   return (["p50", "p99"] as const).map((percentile) => {
@@ -162,7 +187,7 @@ async function openEdge(bench: Bench, users: number) {
   return { http: Number(http), grpc: Number(grpc), cookies, processes };
 }
 
-/** Starts the same nginx, asking the page of an Express application that only users get. */
+/** Starts the same nginx, but with a protected Express page as its session check. */
 async function openRival(bench: Bench, users: number, service: number): Promise<Side> {
   const redis = await startRedis(bench);
   const app = await startApp(bench, "express-session", [redis.url]);
@@ -170,7 +195,7 @@ async function openRival(bench: Bench, users: number, service: number): Promise<
   await inLanes({ count: users, width: 16 }, async () => cookies.push(await logIn(app)));
   const { port, child } = await startProxy(bench, "nginx", {
     ...{ http: Number(new URL(app.origin).port), grpc: 1, service },
-    // It is asked by HEAD as the edge is, and so keeps its connections too.
+    // nginx sends HEAD, as it does to the edge, so that it reuses its connections here too.
     edit: (text) =>
       text
         .replace("/_edge/v1/auth/user", "/_edge/me")

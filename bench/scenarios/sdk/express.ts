@@ -17,10 +17,26 @@ import { runWrk } from "../../fleet/wrk.js";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { ghzRound, lengthFlags } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/stage.js";
+import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
+  title: "Express pages and logins",
   question:
-    "How many pages and logins does one Express application serve, with the SDK and without?",
+    "How many pages and logins per second does an Express application serve with each session library?",
+  tables: [
+    {
+      heading: "Library",
+      rows: {
+        "the SDK": "Coatcheck",
+        "express-session": "express-session with connect-redis",
+        "the node-redis cache": "node-redis client-side cache",
+      },
+      columns: {
+        "Pages per second": "pages with *",
+        "Logins per second": "logins with *",
+      },
+    },
+  ],
   async run(bench) {
     const users = bench.quick ? 10 : 1_000;
     const ours = await openSite(bench, "coatcheck", users);
@@ -30,31 +46,29 @@ export const scenario: Scenario = {
     await seedLoad(direct, "create", { subjects: users });
     const rounds = {
       ...(await interleave(bench, 5, {
-        "page with express-session": usual.pages,
-        "page with the SDK": ours.pages,
-        "page with the node-redis cache": cached.pages,
+        "pages with express-session": usual.pages,
+        "pages with the SDK": ours.pages,
+        "pages with the node-redis cache": cached.pages,
       })),
       ...(await interleave(bench, 5, {
-        "login with the SDK": ours.logins,
-        "login with express-session": usual.logins,
+        "logins with the SDK": ours.logins,
+        "logins with express-session": usual.logins,
         CreateSession: (round) => ghzRound(direct, "create", lengthFlags(bench, round)),
       })),
     };
     function compare(over: keyof typeof rounds, under: typeof over, target?: Target): Figure {
-      return ratio(`${over} / ${under}`, rates(rounds, over, under), target);
+      return ratio(`Rate of ${over}, relative to ${under}`, rates(rounds, over, under), target);
     }
     return {
       figures: [
-        compare("page with the SDK", "page with express-session", { row: "j", atLeast: 1.9 }),
-        compare("login with the SDK", "login with express-session", { row: "j", atLeast: 0.6 }),
-        compare("CreateSession", "login with express-session", { row: "j", atLeast: 0.6 }),
-        compare("page with the SDK", "page with the node-redis cache"),
+        compare("pages with the SDK", "pages with express-session", { atLeast: 1.9 }),
+        compare("logins with the SDK", "logins with express-session", { atLeast: 0.6 }),
+        compare("CreateSession", "logins with express-session", { atLeast: 0.6 }),
+        compare("pages with the SDK", "pages with the node-redis cache"),
         ...throughputFigures(rounds),
       ],
       notes: [
-        `The applications of bench/rivals, each with a Redis of its own, under wrk with the cookies of ${users} users in turn.`,
-        "No request failed or was refused, a page without a cookie was, and each login left a session in Redis.",
-        "CreateSession is the call alone, without Express and the SDK. It comes from ghz, and each evicts a session.",
+        `The same application runs with each library and its own Redis. wrk sends the cookies of ${formatNumber(users)} users in turn. No request failed, a page request without a cookie was rejected, and every login stored a session. The \`CreateSession\` figure is for the gRPC call alone, sent by ghz, and each of those calls evicts an older session.`,
       ],
     };
   },

@@ -8,7 +8,22 @@ import { cost } from "../../fleet/figures.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 
 export const scenario: Scenario = {
+  title: "First request after a start",
   question: "How long does the first request to a new Express process take?",
+  tables: [
+    {
+      heading: "Library",
+      rows: {
+        "SDK after ready()": "Coatcheck, after awaiting `ready()`",
+        "SDK without ready()": "Coatcheck, without `ready()`",
+        "express-session": "express-session with connect-redis",
+        "node-redis cache": "node-redis client-side cache",
+      },
+      columns: {
+        "Response time": "*",
+      },
+    },
+  ],
   async run(bench) {
     const redis = await startRedis(bench);
     const authority = `grpc://${(await startAuthority(bench, redis, { env: LONGEST_BOUND })).address}`;
@@ -35,7 +50,7 @@ export const scenario: Scenario = {
     return {
       figures: Object.entries(rounds).map(([name, times]) => cost(name, "ms", times)),
       notes: [
-        "The user logged in at an earlier process, and was recognised each time. The others connect to Redis before they listen, as the SDK does with ready().",
+        "Each round starts a new process and sends it the cookie from an earlier login. Every process accepted the session. The other libraries connect to Redis before the application listens, which corresponds to awaiting `ready()` in the SDK.",
       ],
     };
   },

@@ -12,7 +12,22 @@ import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
 const CONCURRENCY = 16;
 
 export const scenario: Scenario = {
-  question: "How near do batches of 64 come to what one Redis can read?",
+  title: "Batch validation",
+  question:
+    "How close does BatchValidateSessions come to the rate at which one Redis can read sessions?",
+  tables: [
+    {
+      heading: "Load",
+      rows: {
+        "all partitions": "Batches of 64 tokens from all partitions",
+        "one partition": "Batches of 64 tokens from one partition",
+        "bare reads": "Baseline script, sent directly to Redis",
+      },
+      columns: {
+        "Tokens per second": "*",
+      },
+    },
+  ],
   async run(bench) {
     const stage = await startStage(bench);
     const sessions = await seedHotSet(bench, stage);
@@ -42,18 +57,18 @@ export const scenario: Scenario = {
     return {
       figures: [
         ratio(
-          "BatchValidateSessions of 64 / bare two-read script, tokens a second",
+          "Token rate of batches from all partitions, relative to the baseline",
           rates(rounds, "all partitions", "bare reads"),
-          { row: "b", atLeast: 0.5 },
+          { atLeast: 0.5 },
         ),
         ratio(
-          "batches of one partition / bare two-read script",
+          "Token rate of batches from one partition, relative to the baseline",
           rates(rounds, "one partition", "bare reads"),
         ),
         ...throughputFigures(rounds),
       ],
       notes: [
-        `Rates and times are for one token. ${CONCURRENCY} batches at a time by the lean generator, because ghz decodes each reply; ghz/calls has the figure under ghz. The bare script is that of store/script.`,
+        `The lean generator keeps ${CONCURRENCY} batches in flight. The scenario avoids ghz, which spends much of its time decoding the responses. The baseline is a Redis script that performs only the two reads of a validation.`,
       ],
     };
   },

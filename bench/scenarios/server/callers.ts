@@ -7,7 +7,9 @@ import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/stage.js";
 
 export const scenario: Scenario = {
-  question: "What do configured callers with service keys cost a validation, and what does TLS?",
+  title: "Authentication and TLS",
+  question: "How much do service keys and TLS slow down validation?",
+  tables: [],
   async run(bench) {
     const open = await startStage(bench);
     const { redis } = open;
@@ -38,16 +40,23 @@ export const scenario: Scenario = {
     return {
       figures: [
         ratio(
-          "validate with callers and service keys / without",
+          "Validation rate with service keys, relative to no authentication",
           rates(rounds, "keys", "without"),
-          { row: "h", atLeast: 0.9 },
+          { atLeast: 0.9 },
         ),
-        ratio("CPU of the server with keys / without", serverTimes(rounds, "keys", "without")),
-        ratio("validate with keys and TLS / without", rates(rounds, "keys and TLS", "without")),
+        ratio(
+          "Authority CPU with service keys, relative to no authentication",
+          serverTimes(rounds, "keys", "without"),
+        ),
+        ratio(
+          "Validation rate with service keys and TLS, relative to neither",
+          rates(rounds, "keys and TLS", "without"),
+          {},
+        ),
         ...ghzFigures(rounds),
       ],
       notes: [
-        `Under ghz, as the last of ${others.length + 1} callers, with the limits that callers switch on.`,
+        `ghz authenticates as the last of ${others.length + 1} configured callers. Configuring callers also enables the per-caller limits, so their cost is included.`,
       ],
     };
   },

@@ -10,14 +10,15 @@ import { LeanConnection } from "../../load/lean-connection.js";
 import { type Offered, openLoop } from "../../load/open-loop.js";
 import { revokeRequests, validateRequests } from "../../load/requests.js";
 import { roundSeconds, seedHotSet, type Stage, startStage } from "../../load/stage.js";
+import { formatNumber } from "../../report/format.js";
 
 /** The offered loads, as multiples of the capacity. */
 const LOADS = [0.1, 0.25, 0.5, 0.75, 1, 1.5, 3];
-/** An answer after the SDK's deadline is no goodput. */
+/** A response that arrives after the SDK's deadline does not count as goodput. */
 const DEADLINE_MS = 1_000;
-/** With 256 streams each, twice what `calls_in_flight_max` lets in. */
+/** With 256 streams each, these connections carry twice as many calls as `calls_in_flight_max`. */
 const CONNECTIONS = 32;
-/** Here HTTP/2 keeps the surplus in the client, and the server never sees it. */
+/** On one connection, the HTTP/2 stream limit keeps the excess calls in the client. */
 const NARROW = "3 × on one connection";
 const REVOCATIONS_PER_SECOND = 50;
 const ROUNDS = 3;
@@ -36,11 +37,52 @@ const QUANTITIES = {
   "server CPU for a call sent": { unit: "µs", better: "lower" },
 } as const;
 
+const LEGENDS = {
+  goodput: "Completed within 1 s (goodput)",
+  late: "Completed late",
+  failed: "Failed",
+  unsent: "Not sent",
+  p50: "Validation p50",
+  p99: "Validation p99",
+  "revoke p99": "Revocation p99",
+} as const;
+
 type Quantity = keyof typeof QUANTITIES;
 type Step = Record<Quantity, number>;
 
 export const scenario: Scenario = {
-  question: "How do latency and goodput change with the load, up to three times the capacity?",
+  title: "Overload",
+  question:
+    "How do latency and useful throughput change as the load rises to three times the capacity?",
+  tables: [
+    {
+      heading: "Measurement",
+      rows: {
+        capacity: "Capacity",
+      },
+      columns: {
+        "Validations per second": "*",
+      },
+    },
+    {
+      heading: "Offered load, relative to capacity",
+      rows: {
+        "0.25 ×": "0.25 ×",
+        "0.5 ×": "0.5 ×",
+        "0.75 ×": "0.75 ×",
+        "1 ×": "1 ×",
+        "1.5 ×": "1.5 ×",
+        "3 ×": "3 ×",
+        "3 × on one connection": "3 × on one connection",
+      },
+      columns: {
+        "Goodput per second": "at *: goodput",
+        "Validation p99": "at *: p99",
+        "Revocation p99": "at *: revoke p99",
+        "Revocations that succeeded": "at *: revoked at all",
+      },
+    },
+  ],
   async run(bench) {
     const stage = await startStage(bench, { limits: bench.quick ? {} : SHIPPED_LIMITS });
     const requests = validateRequests(await seedHotSet(bench, stage));
@@ -72,32 +114,41 @@ export const scenario: Scenario = {
       const samples = (steps[step] ?? []).map((round) => round[quantity]);
       return { name: `at ${step}: ${quantity}`, ...QUANTITIES[quantity], samples };
     }
-    function plot(title: string, y: Plot["y"], quantities: readonly Quantity[]): Plot {
-      const points = quantities.flatMap((series) =>
-        loads.map((x) => ({ series, x, y: median(figure(`${x} ×`, series).samples) })),
+    function plot(title: string, y: Plot["y"], lines: readonly (keyof typeof LEGENDS)[]): Plot {
+      const points = lines.flatMap((line) =>
+        loads.map((x) => ({ series: LEGENDS[line], x, y: median(figure(`${x} ×`, line).samples) })),
       );
-      return { title, x: { title: "offered load / capacity" }, y, points };
+      return { title, x: { title: "Offered load, relative to capacity" }, y, points };
     }
     return {
       figures: [
+        ratio("Goodput at 3 ×, relative to capacity", [figure("3 ×", "goodput"), capacity], {}),
         ratio(
-          "goodput at three times the capacity / capacity",
-          [figure("3 ×", "goodput"), capacity],
+          `Goodput at ${NARROW}, relative to capacity`,
+          [figure(NARROW, "goodput"), capacity],
           {},
         ),
-        ratio(`goodput at ${NARROW} / capacity`, [figure(NARROW, "goodput"), capacity], {}),
         ...throughputFigures(closed),
         ...Object.keys(steps).flatMap((step) =>
           (Object.keys(QUANTITIES) as Quantity[]).map((each) => figure(step, each)),
         ),
       ],
       plots: [
-        plot("Latency against load", { title: "ms", log: true }, ["p50", "p99", "revoke p99"]),
-        plot("Goodput against load", { title: "calls/s" }, ["goodput", "late", "failed", "unsent"]),
+        plot("Latency by offered load", { title: "Latency (ms)", log: true }, [
+          "p50",
+          "p99",
+          "revoke p99",
+        ]),
+        plot("Outcome of validations by offered load", { title: "Calls per second" }, [
+          "goodput",
+          "late",
+          "failed",
+          "unsent",
+        ]),
       ],
       notes: [
-        `The capacity is the rate at 256 calls at a time. The lean generator then offers validations at fixed rates on ${CONNECTIONS} connections, and ${REVOCATIONS_PER_SECOND} revocations a second on another, under the shipped limits. It neither retries nor cancels.`,
-        `Goodput is answers within ${DEADLINE_MS} ms of when the call was due. A call is unsent if all 256 streams of its connection were taken. Rates are of the calls that ended in the last two thirds of a step. Latencies are of all calls sent, failed ones too.`,
+        `The capacity is the validation rate with 256 calls in flight. The lean generator then offers validations at fixed rates on ${CONNECTIONS} connections, and ${REVOCATIONS_PER_SECOND} revocations per second on another connection. The instance has its default limits. The generator never retries or cancels a call.`,
+        `Goodput counts the validations that succeed within ${formatNumber(DEADLINE_MS)} ms of their scheduled start. A call is not sent if all 256 streams of its connection are in use. Rates cover the last two thirds of each step, and latencies cover all calls that were sent, including failed calls.`,
       ],
     };
   },
@@ -111,7 +162,7 @@ async function runStep(
   const { address, connection } = stage;
   const { seconds } = load;
   const doomed = Math.ceil(REVOCATIONS_PER_SECOND * seconds);
-  // After an overload, creations are the last calls to be let in again.
+  // After an overload, creations are the last calls that the instance admits again.
   const requests = revokeRequests(
     await eventually(async () => await seedSessions(address, doomed), { intervalMs: 500 }),
   );
@@ -121,7 +172,7 @@ async function runStep(
     () => new LeanConnection(address, load.requests.path, DEADLINE_MS),
   );
   const revoker = new LeanConnection(address, requests.path, DEADLINE_MS);
-  // A busy server accepts one connection in each turn of its loop, which is another matter.
+  // Connect before measuring: a busy instance accepts only one connection per event-loop turn.
   await Promise.all([...lines, revoker].map(async ({ greeted }) => await greeted));
   const cpuSince = startCpuCount(stage.processes);
   const [calls, revocations] = await Promise.all([

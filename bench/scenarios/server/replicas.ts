@@ -8,7 +8,9 @@ import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
 const CONCURRENCY = 100;
 
 export const scenario: Scenario = {
-  question: "What does a second replica on the same machine add?",
+  title: "A second instance",
+  question: "How much throughput does a second authority instance on the same machine add?",
+  tables: [],
   async run(bench) {
     const first = await startStage(bench);
     const second = await startStage(bench, { name: "second", redis: first.redis });
@@ -24,11 +26,15 @@ export const scenario: Scenario = {
     });
     return {
       figures: [
-        ratio("two replicas / one, validations a second", rates(rounds, "two", "one"), {}),
+        ratio(
+          "Validation rate with two instances, relative to one",
+          rates(rounds, "two", "one"),
+          {},
+        ),
         ...throughputFigures(rounds),
       ],
       notes: [
-        `${CONCURRENCY} calls at a time by the lean generator, to the replicas in turn, as an SDK does with the target \`ipv4:a,b\`. Redis and the generator share the cores with them.`,
+        `The lean generator keeps ${CONCURRENCY} validations in flight and alternates between the instances, as the SDK does with a target such as \`ipv4:a,b\`. Both instances share the machine's cores with Redis and the generator.`,
       ],
     };
   },

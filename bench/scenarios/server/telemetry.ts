@@ -11,7 +11,9 @@ import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/stage.js";
 
 export const scenario: Scenario = {
-  question: "What do metrics and 1 % of traces cost a validation?",
+  title: "Metrics and tracing",
+  question: "How much do metrics and tracing slow down validation?",
+  tables: [],
   async run(bench) {
     const receiver = await startReceiver(bench);
     const plain = await startStage(bench);
@@ -24,9 +26,9 @@ export const scenario: Scenario = {
         OTEL_EXPORTER_OTLP_ENDPOINT: receiver.url,
         OTEL_EXPORTER_OTLP_PROTOCOL: "http/protobuf",
         OTEL_TRACES_SAMPLER: "parentbased_traceidratio",
-        // Of the few calls of a quick run, 1 % may be none.
+        // A quick run makes so few calls that a 1% sample could be empty.
         OTEL_TRACES_SAMPLER_ARG: bench.quick ? "0.5" : "0.01",
-        // Most spans then leave in the round that made them, and count for it.
+        // A short delay exports most spans in the round that created them, so it bears their cost.
         OTEL_BSP_SCHEDULE_DELAY: "500",
       },
     });
@@ -34,7 +36,7 @@ export const scenario: Scenario = {
 
     const { text } = await scrape(metricsAddress);
     if ((valueOf(text, "coatcheck_validations_total", { outcome: "valid" }) ?? 0) === 0) {
-      throw new Error("The run is no result: the metrics count no validation");
+      throw new Error("The run is invalid: the instance's metrics counted no valid session");
     }
     await eventually(() => {
       if (receiver.exports === 0) throw new Error("no span of ValidateSession has arrived");
@@ -43,15 +45,18 @@ export const scenario: Scenario = {
     return {
       figures: [
         ratio(
-          "validate with metrics and 1 % of traces / without",
+          "Validation rate with metrics and tracing, relative to neither",
           rates(rounds, "with", "without"),
-          { row: "h", atLeast: 0.9 },
+          { atLeast: 0.9 },
         ),
-        ratio("CPU of the server with / without", serverTimes(rounds, "with", "without")),
+        ratio(
+          "Authority CPU with metrics and tracing, relative to neither",
+          serverTimes(rounds, "with", "without"),
+        ),
         ...ghzFigures(rounds),
       ],
       notes: [
-        `Under ghz. ${receiver.exports} exports with spans of ValidateSession arrived by OTLP.`,
+        `ghz loads one instance without telemetry, and another that has metrics enabled and traces 1% of calls. The collector received ${receiver.exports} OTLP exports with \`ValidateSession\` spans.`,
       ],
     };
   },

@@ -22,9 +22,12 @@ import { closedLoop, leanRound } from "../../load/closed-loop.js";
 import { ghzFigures, ghzRound, lengthFlags, measureGhz } from "../../load/ghz-rounds.js";
 import { validateRequests, validationOf } from "../../load/requests.js";
 import { roundSeconds, seedHotSet, type Stage, startStage } from "../../load/stage.js";
+import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
-  question: "How near is ValidateSession on Redis to a grpc-js server that does nothing?",
+  title: "Single validation",
+  question: "How close is ValidateSession on Redis to a grpc-js server that does no work?",
+  tables: [],
   async run(bench) {
     const stage = await startStage(bench);
     const sessions = await seedHotSet(bench, stage);
@@ -58,18 +61,16 @@ export const scenario: Scenario = {
     });
     return {
       figures: [
+        ratio("Call rate with ghz, relative to the baseline", rates(ghz, "validate", "echo"), {
+          atLeast: 0.7,
+        }),
         ratio(
-          "ValidateSession / bare echo, calls a second under ghz",
-          rates(ghz, "validate", "echo"),
-          { row: "a", atLeast: 0.7 },
-        ),
-        ratio(
-          "CPU of the server for a validate / for an echo",
+          "Server CPU per call, relative to the baseline",
           serverTimes(ghz, "validate", "echo"),
-          { row: "l", atMost: 1.6 },
+          { atMost: 1.6 },
         ),
         ratio(
-          "ValidateSession / bare echo, under the lean generator",
+          "Call rate with the lean generator, relative to the baseline",
           rates(lean, "validate, lean", "echo, lean"),
           {},
         ),
@@ -77,7 +78,7 @@ export const scenario: Scenario = {
         ...throughputFigures(lean),
       ],
       notes: [
-        `${sessions.length} sessions, 50 calls at a time on 4 connections. The echo gets the same requests and answers with the ${reply.length} bytes of a real reply. It neither decodes nor encodes.`,
+        `The load validates ${formatNumber(sessions.length)} sessions, with 50 calls in flight on 4 connections. The baseline server receives the same requests and returns the ${reply.length} bytes of a recorded response, without decoding or encoding anything.`,
       ],
     };
   },

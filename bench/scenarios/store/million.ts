@@ -7,11 +7,13 @@ import { validateRequests } from "../../load/requests.js";
 import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
 import { formatNumber } from "../../report/format.js";
 
-/** Without this the large side would write a use at nearly every call, and the small one never. */
+/** Prevents touches, which only the large deployment would write on nearly every call. */
 const config = { policies: { default: { touch_interval: "10m", idle_timeout: "1h" } } };
 
 export const scenario: Scenario = {
-  question: "Is a validation slower among 1,000,000 live sessions than among 1,000?",
+  title: "A million sessions",
+  question: "Is validation slower with 1,000,000 live sessions than with 1,000?",
+  tables: [],
   async run(bench) {
     const small = await startStage(bench, { name: "thousand", config });
     const large = await startStage(bench, { name: "million", config });
@@ -27,15 +29,14 @@ export const scenario: Scenario = {
     return {
       figures: [
         ratio(
-          "validate at 1,000,000 live sessions / at 1,000",
+          "Validation rate with 1,000,000 sessions, relative to 1,000",
           rates(rounds, "million", "thousand"),
-          { row: "i", atLeast: 0.9 },
+          { atLeast: 0.9 },
         ),
         ...throughputFigures(rounds),
       ],
       notes: [
-        `Two deployments. The lean generator draws each token at random from all sessions, ${formatNumber(count)} in the large one. Neither writes a use during the run; ghz/calls has the cost of that.`,
-        COPIES_NOTE,
+        `Each size has its own instance and Redis. The lean generator picks each token at random, from ${formatNumber(count)} sessions in the large deployment. Neither deployment writes a touch during the run. ${COPIES_NOTE}`,
       ],
     };
   },

@@ -17,8 +17,23 @@ import {
 import { seedHotSet, type Stage, startStage } from "../../load/stage.js";
 
 export const scenario: Scenario = {
+  title: "The validation script",
   question:
-    "How near is the validate script to the cost of its reads, and is a Redis Function cheaper?",
+    "How much does the validation script cost beyond its reads, and would a Redis Function be faster?",
+  tables: [
+    {
+      heading: "Script",
+      rows: {
+        script: "Validation of one token",
+        batch: "Validation of a batch",
+        function: "Validation of one token, as a Redis Function",
+        "bare reads": "Baseline with only the two reads",
+      },
+      columns: {
+        "Redis time per token": "*: time in the command",
+      },
+    },
+  ],
   async run(bench) {
     const stage = await startStage(bench);
     const { redis } = stage;
@@ -33,7 +48,7 @@ export const scenario: Scenario = {
       alone: async () => await roundTrips(stage, sessions, 1),
       together: async () => await roundTrips(stage, sessions, 50),
     });
-    // Its own scripts would be counted with the replayed ones.
+    // Stop the instance, or Redis would count its script calls with the replayed calls.
     await stage.child.kill();
 
     const bare = await bareReadsOf(redis, single);
@@ -53,20 +68,30 @@ export const scenario: Scenario = {
     const count = { unit: "", better: "lower" } as const;
     return {
       figures: [
-        ratio("validate script / bare two-read script, µs", [time("script"), time("bare reads")], {
-          row: "g",
-          atMost: 1.6,
-        }),
+        ratio(
+          "Time of the validation script, relative to the baseline",
+          [time("script"), time("bare reads")],
+          {
+            atMost: 1.6,
+          },
+        ),
         {
           ...count,
-          name: "round trips to Redis for a validate",
+          name: "Round trips to Redis per validation",
           samples: trips.alone,
-          target: { row: "g", atMost: 1 },
+          target: { atMost: 1 },
         },
-        { ...count, name: "script calls for a validate, 50 at a time", samples: trips.together },
-        ratio("a token in a batch / bare two-read script, µs", [time("batch"), time("bare reads")]),
+        {
+          ...count,
+          name: "Script calls per validation, with 50 in flight",
+          samples: trips.together,
+        },
+        ratio("Time per token in a batch, relative to the baseline", [
+          time("batch"),
+          time("bare reads"),
+        ]),
         ratio(
-          "validate as a Redis Function / by EVALSHA, µs",
+          "Time as a Redis Function, relative to EVALSHA",
           [time("function"), time("script")],
           {},
         ),
@@ -74,15 +99,14 @@ export const scenario: Scenario = {
         ...throughputFigures(rounds),
       ],
       notes: [
-        `The calls are taken from a running authority by MONITOR, and each is replayed pipelined by redis-benchmark. Figures are for one token; the batch has ${batch.sessions.length}.`,
-        `The script ran ${describe(single)}. The bare one runs ${describe(bare)} and returns the facts.`,
-        "The function has the script's source as its body, so it too makes its closures at each call.",
+        `The scenario captures script calls from a running instance with \`MONITOR\`, and \`redis-benchmark\` replays them in a pipeline. The batch has ${batch.sessions.length} tokens. The Redis Function has the script's source as its body, so it also creates its closures on every call.`,
+        `The validation script ran these commands: ${describe(single)}. The baseline runs ${describe(bare)}, and returns the session data.`,
       ],
     };
   },
 };
 
-/** Counts the commands that name a session, for each validation. Pulls of the log name none. */
+/** Counts the Redis commands per validation. Reads of the log name no session and are excluded. */
 async function roundTrips(
   stage: Stage,
   sessions: readonly Seeded[],

@@ -17,23 +17,23 @@ describe("the simulated fan-out", () => {
   };
 
   it.each([
-    ["one service takes what was measured", { services: 1 }, 3],
-    ["a replica writes to one after the other", {}, 102],
-    ["replicas write side by side", { replicas: 4 }, 27],
-    ["one process reads one after the other", { isOneProcess: true }, 201],
+    ["a single service sees the measured delay", { services: 1 }, 3],
+    ["an instance writes to its services in sequence", {}, 102],
+    ["instances write in parallel", { replicas: 4 }, 27],
+    ["services in one process read in sequence", { isOneProcess: true }, 201],
     ["revocations share messages", { revocationsPerSecond: 1_000 }, 102],
-    ["Syncs take their share", { revocationsPerSecond: 5, syncsPerSecond: 500 }, 202],
+    ["Syncs slow down delivery", { revocationsPerSecond: 5, syncsPerSecond: 500 }, 202],
   ])("agrees with arithmetic: %s", (_title, tree, ms) => {
     expect(median(simulate({ ...calm, ...tree }, costs) ?? []) / ms).toBeCloseTo(1, 1);
   });
 
-  it("has no answer where Syncs take all the time", () => {
+  it("returns undefined if Syncs use all of the CPU", () => {
     expect(simulate({ ...calm, syncsPerSecond: 500 }, { ...costs, pulls: 0.5 })).toBeUndefined();
   });
 });
 
 describe("the capacity page", () => {
-  it("computes what its formulas say", () => {
+  it("computes sizes with the documented formulas", () => {
     const hundreds = Object.fromEntries(Object.keys(SYMBOLS).map((name) => [name, 100]));
     const constants = { ...hundreds, pulls: 0.5, redisPulls: 0.25 } as Constants;
 
@@ -53,13 +53,13 @@ describe("the capacity page", () => {
 });
 
 describe("the slope of a soak", () => {
-  it("is that of a steady leak", () => {
+  it("equals the rate of a steady leak", () => {
     const points = Array.from({ length: 40 }, (_none, x) => ({ x, y: 100 + 2 * x }));
 
     expect(fitSlope(points)).toEqual({ slope: 2, upper: 2 });
   });
 
-  it("has a bound above it where the readings scatter", () => {
+  it("has a higher upper bound if the readings are noisy", () => {
     const { slope, upper } = fitSlope([1, -1, -1, 1, 1, -1, -1, 1].map((y, x) => ({ x, y })));
 
     expect(slope).toBe(0);

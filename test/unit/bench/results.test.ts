@@ -26,7 +26,7 @@ function result(figure: Partial<Figure> = {}, rest: Partial<Result> = {}): Resul
 describe("the comparison of two results", () => {
   it.each<[string, Partial<Figure>, string, number]>([
     ["a ratio that fell", { samples: [79, 80, 81] }, "REGRESSION s: f: worse", 1],
-    ["one that rose", { samples: [119, 120, 121] }, "s: f: better", 0],
+    ["a ratio that rose", { samples: [119, 120, 121] }, "s: f: better", 0],
     ["a cost that rose", { samples: [119, 120, 121], better: "lower" }, "worse", 1],
     ["a small step", { samples: [94, 95, 96] }, "Figures compared", 0],
     ["rounds that overlap", { samples: [79, 80, 100] }, "Figures compared", 0],
@@ -49,11 +49,11 @@ describe("the comparison of two results", () => {
     expect(regressions).toBe(0);
   });
 
-  it("does not take the figures that a failed run kept for new ones", () => {
+  it("counts a failed run as a regression, although it retains the earlier figures", () => {
     expect(compare({ s: result() }, { s: result({}, { failure: "no" }) }).regressions).toBe(1);
   });
 
-  it("refuses to pass where it compared nothing", () => {
+  it("throws if there is nothing to compare", () => {
     expect(() => compare({ s: result() }, {})).toThrow("no full run");
     expect(() => compare({ s: result() }, { s: result({}, { mode: "quick" }) })).toThrow(
       "no full run",
