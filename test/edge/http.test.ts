@@ -9,7 +9,7 @@ function identityIn({ headers }: Response): Record<string, string> {
 }
 
 describe("forward-auth", () => {
-  it("tells the same headers of everybody, escaped, and empty for nobody (S-62)", async () => {
+  it("always returns the same identity headers, escaped, and empty without a session (S-62)", async () => {
     const { ask, logIn } = await startWorld();
     const token = await logIn({
       ...{ subject: " adä%{x}", clientId: "web", actor: "help@desk", aal: 2, amr: ["pwd", "otp"] },
@@ -35,7 +35,7 @@ describe("forward-auth", () => {
     );
   });
 
-  it("holds a session to the rule that the proxy names, with 401 and 403 apart", async () => {
+  it("checks a session against the requested rule, and distinguishes 401 from 403", async () => {
     const rules = {
       ...{
         user: {},
@@ -69,7 +69,7 @@ describe("forward-auth", () => {
     }
   });
 
-  it("answers 503 to a proxy that names no rule or no method, and says so once", async () => {
+  it("responds with 503 to an unknown rule or a missing method, and logs each cause once", async () => {
     const { ask, logIn, complaints, edge } = await startWorld();
     const token = await logIn();
 
@@ -78,15 +78,15 @@ describe("forward-auth", () => {
     expect(await verdict(ask("user", token, { "x-forwarded-method": "" }))).toBe("503 unavailable");
 
     expect(complaints).toEqual([
-      "the proxy names no rule of the file",
-      "the proxy sends no X-Forwarded-Method",
+      "the proxy requested a rule that is not in the edge's configuration file",
+      "the proxy did not send the X-Forwarded-Method header",
     ]);
     expect(await scrape(edge)).toContain(
       'coatcheck_edge_decisions_total{rule="",code="unavailable"} 2',
     );
   });
 
-  it("refuses a target that is no path, which the proxy cannot have matched", async () => {
+  it("rejects an X-Forwarded-Uri that does not begin with a slash", async () => {
     const { ask } = await startWorld();
 
     expect(await verdict(ask("public", "", { "x-forwarded-uri": "/a" }))).toBe("200");
@@ -95,7 +95,7 @@ describe("forward-auth", () => {
     );
   });
 
-  it("refuses a revoked session and clears its cookie, in single headers too", async () => {
+  it("rejects a revoked session and clears its cookie, also in the headers for nginx", async () => {
     const { ask, logIn, sessions } = await startWorld();
     const token = await logIn();
     expect(await verdict(ask("user", token))).toBe("200 ada");
@@ -124,7 +124,7 @@ describe("forward-auth", () => {
     }
   });
 
-  it("answers from memory while cut off, and from the bound on with 503", async () => {
+  it("serves cached sessions during an outage, and responds with 503 after the staleness bound", async () => {
     const { ask, logIn, line, clock } = await startWorld();
     const token = await logIn();
     await ask("user", token);
@@ -142,7 +142,7 @@ describe("forward-auth", () => {
     expect(await verdict(ask("public"))).toBe("200");
   });
 
-  it("judges the client's method, host, handshake and address, not the proxy's", async () => {
+  it("checks the client's method, host, WebSocket handshake and address, not the proxy's", async () => {
     const { ask, logIn } = await startWorld({ rules: { user: {}, hook: { csrf: false } } });
     const token = await logIn();
     const bound = await logIn({
@@ -169,7 +169,7 @@ describe("forward-auth", () => {
     );
   });
 
-  it("rotates, and asks for CSRF tokens, as the adapters do", async () => {
+  it("rotates tokens and requires CSRF tokens, as the web adapters do", async () => {
     const { ask, logIn, clock } = await startWorld({
       cookie: { rotate_every: "1m" },
       csrf: { secret_files: ["b.pem"] },
@@ -189,8 +189,8 @@ describe("forward-auth", () => {
   });
 });
 
-describe("the JSON of an edge", () => {
-  it("validates a token, and refuses a body that is none", async () => {
+describe("the edge's JSON endpoints", () => {
+  it("validates a token, and rejects a malformed body", async () => {
     const { url, logIn } = await startWorld();
     const body = JSON.stringify({ token: await logIn() });
     async function validate(sent: string): Promise<Response> {
@@ -202,9 +202,10 @@ describe("the JSON of an edge", () => {
     for (const wrong of ["", "null", '{"token":1}', body + " ".repeat(20_000)]) {
       expect(await verdict(validate(wrong))).toBe("400 bad-request");
     }
+    expect(await (await validate("null")).text()).toContain("at most 16384 bytes (received 4)");
   });
 
-  it("shows a user no assertion, and logs them out by their own POST alone", async () => {
+  it("never returns an assertion to the user, and logs out only on a same-origin POST", async () => {
     const { url, logIn, sessions } = await startWorld();
     const token = await logIn();
     const headers = { cookie: `__Host-session=${token}` };
@@ -237,7 +238,7 @@ describe("the JSON of an edge", () => {
     expect(await sessions.validate(token)).toMatchObject({ outcome: "revoked" });
   });
 
-  it("has a valid OpenAPI document, whose paths answer and whose page has every header", async () => {
+  it("serves a valid OpenAPI document whose paths exist, and a page that lists every header", async () => {
     const { url, ask } = await startWorld();
     const validator = new Validator();
     const page = await (await fetch(`${url}/docs`)).text();

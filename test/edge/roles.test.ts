@@ -37,5 +37,5 @@ it("logs the role that an edge lacks for a logout", async () => {
   const logout = fetch(`${url}/v1/logout/user`, { method: "POST", headers });
 
   expect(await verdict(logout)).toBe("503 unavailable");
-  expect(hints).toContainEqual(expect.stringContaining("revoker to log out"));
+  expect(hints).toContainEqual(expect.stringContaining("logout also needs the role revoker"));
 });

@@ -300,7 +300,8 @@ describe("coatcheck doctor", () => {
 
     expect(await runOperator(["doctor"], { COATCHECK_REDIS_URL: server.url })).toMatchObject({
       code: 1,
-      stderr: "Not fit for sessions: eviction-policy, persistence\n",
+      stderr:
+        "Redis failed these checks: eviction-policy, persistence. See the findings for details.\n",
     });
   });
 

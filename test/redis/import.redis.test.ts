@@ -124,8 +124,16 @@ describe("coatcheck import, before it changes anything", () => {
     await world.own.hset(`session:${randomUUID()}`, { user_id: "of database 0" });
     const attempts: [string[], number, string][] = [
       [["--unless", "mvoed"], 2, "No session has the path mvoed"],
-      [["--checkpoint", join(world.folder, "none", "file")], 2, "Cannot write"],
-      [await restrictTo(world, LEAST_COMMANDS), 3, "that the user has +select"],
+      [
+        ["--checkpoint", join(world.folder, "none", "file")],
+        2,
+        `Cannot write the checkpoint file ${join(world.folder, "none", "file")} (ENOENT)`,
+      ],
+      [
+        await restrictTo(world, LEAST_COMMANDS),
+        3,
+        "that the Redis user has the +select permission",
+      ],
     ];
 
     const created = vi.fn(() => Promise.resolve());
@@ -221,7 +229,7 @@ describe("coatcheck import", () => {
     });
   });
 
-  it("killed in the middle and resumed, brings each session once", async () => {
+  it("imports each session once if it is killed and resumed", async () => {
     const { atKill, records, report } = await killAndResume(await start(), 600);
 
     const { found, present } = JSON.parse(report) as Record<string, number>;
@@ -232,7 +240,7 @@ describe("coatcheck import", () => {
     expect(present).toBeLessThan(200);
   });
 
-  it("compares both stores, and writes nothing for that or a dry run", async () => {
+  it("compares both stores, and writes nothing during a comparison or a dry run", async () => {
     const world = await start();
     const [both, late, gone] = [randomUUID(), randomUUID(), randomUUID()];
     const item = { session: { subject: "alice", origin: "import" } };
@@ -255,7 +263,7 @@ describe("coatcheck import", () => {
     expect((await world.api.list()).sessions).toHaveLength(2);
   });
 
-  it("tells in a dry run what the policy would shorten, and the attributes that nobody has", async () => {
+  it("reports in a dry run the sessions that the policy would shorten, and attributes that no session has", async () => {
     const world = await start();
     for (const seconds of [600, 86_400]) {
       const key = `session:${randomUUID()}`;
@@ -282,7 +290,7 @@ describe("coatcheck import", () => {
     });
   });
 
-  it("keeps and prints no old id, also of what it refuses, S-57", async () => {
+  it("never stores or prints a source session id, even for a refused session (S-57)", async () => {
     const world = await start();
     await world.own.config("SET", "rdbcompression", "no");
     const [good, bad] = [randomUUID(), randomUUID()];

@@ -8,7 +8,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { startKeyedAuthority } from "../../fixtures/keyed-authority.js";
 import { runOperator } from "../support/operator.js";
 
-it("keeps attributes encrypted in the archive, and opens them with their key alone (S-58)", async () => {
+it("keeps attributes encrypted in the archive, and decrypts them only with their key (S-58)", async () => {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
   const archivePath = join(folder, "ended.jsonl");
   const authority = await startKeyedAuthority({ ids: ["one"], write: "one" }, { archivePath });
@@ -40,5 +40,7 @@ it("keeps attributes encrypted in the archive, and opens them with their key alo
   expect(endless).toMatchObject({ code: 2, stdout: opened.stdout });
   expect(endless.stderr).toContain("line 2 is longer than 1048576 characters");
   expect(closed).toMatchObject({ code: 1, stdout: line });
-  expect(closed.stderr).toContain("The first is line 1.");
+  expect(closed.stderr).toContain(
+    "Could not decrypt 1 of 1 lines, which were printed unchanged. The first is line 1.",
+  );
 });

@@ -116,7 +116,9 @@ describe("sessions revoke-listed", () => {
 
     expect(run.code).toBe(1);
     expect(JSON.parse(run.stdout)).toMatchObject({ revoked: 1, not_found: 255, remaining: 44 });
-    expect(run.stderr).toContain("may have been applied in part. 256 of 300 ids are done.");
+    expect(run.stderr).toContain(
+      "may have been applied in part. 256 of 300 session ids were processed.",
+    );
   });
 
   it.each(["SIGINT", "SIGTERM"])("reports the totals after %s", async (signal) => {
@@ -133,7 +135,7 @@ describe("sessions revoke-listed", () => {
     expect(JSON.parse(child.stdout)).toMatchObject({
       ...{ revoked: 1, not_found: done - 1, remaining: 2000 - done },
     });
-    expect(child.stderr).toContain(`Interrupted. ${done} of 2000 ids are done.`);
+    expect(child.stderr).toContain(`Interrupted. ${done} of 2000 session ids were processed.`);
   });
 });
 
@@ -155,7 +157,7 @@ describe("an option", () => {
   it("that is an instant has its time zone rule in the help", async () => {
     const { stdout } = await coatcheck(["sessions", "revoke-tenant", "--help"]);
 
-    expect(stdout).toMatch(/2026-01-31 is midnight UTC, .* is local time/);
+    expect(stdout.replaceAll("\n", " ")).toMatch(/2026-01-31 is midnight UTC, .* is local time/);
   });
 
   it("--target uses the last of several", async () => {

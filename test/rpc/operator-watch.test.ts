@@ -1,4 +1,4 @@
-// Shows what the operator's command prints for as long as somebody looks.
+// Tests the output of `coatcheck watch` while it runs.
 
 import { randomUUID } from "node:crypto";
 
@@ -88,7 +88,7 @@ describe("coatcheck watch over a restart", () => {
     await replica.close();
   });
 
-  it("goes on where it was, and prints what happened meanwhile", async () => {
+  it("resumes from its last position, and prints the events that it missed", async () => {
     const kept = await openStore();
     replica = await createAuthority({ createStore: () => kept.store, listen });
     const other = await createAuthority({ createStore: () => kept.store, listen });
@@ -108,11 +108,11 @@ describe("coatcheck watch over a restart", () => {
     await kept.close();
   });
 
-  it("says so where the authority has come back with other data", async () => {
+  it("prints a reset if the authority restarts with different data", async () => {
     replica = await createAuthority({ createStore: storeUnderTest.create, listen });
     const watching = startAt(replica.address, "--json", "watch", "--limit", "2");
     await eventually(() => replica.stats().watchers === 1);
-    // A command that has heard nothing yet does not try again, and the count is before it hears.
+    // The command reconnects only after its first message, and the watcher count rises before that.
     await revokeAt(replica.address);
     await watching.waitForLine(/"kind":"revoked"/);
 
@@ -130,7 +130,7 @@ describe("coatcheck watch over a restart", () => {
 });
 
 describe("coatcheck into a pipe", () => {
-  it("is cut short by a signal as any command is", async () => {
+  it("is terminated by SIGINT like any other command", async () => {
     const watching = start("watch");
     await watching.waitForLine(/watching/);
 
@@ -138,7 +138,7 @@ describe("coatcheck into a pipe", () => {
     expect(watching.stderr).toBe("");
   });
 
-  it("ends well where the reader has seen enough", async () => {
+  it("exits with 0 if the reader closes the pipe", async () => {
     for (let made = 0; made < 3; made += 1) await create();
     const { target, entry } = { target: authority.address, entry: "server/src/cli/coatcheck.ts" };
     const command = `"${process.execPath}" --conditions=@coatcheck/source --import=tsx ${entry}`;

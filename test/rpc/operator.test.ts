@@ -48,7 +48,7 @@ async function create(subject = "alice"): Promise<string> {
 }
 
 describe("coatcheck sessions", () => {
-  it("lists, shows, ends one, and shows how it ended", async () => {
+  it("lists and revokes a session, and then shows why it ended", async () => {
     const sessionId = await create();
 
     expect(await json("sessions", "list", tenantId, "alice")).toMatchObject([
@@ -74,7 +74,7 @@ describe("coatcheck sessions", () => {
     ]);
   });
 
-  it("ends those of a subject, and spares one", async () => {
+  it("revokes a subject's sessions except the one in --except", async () => {
     const spared = await create();
     const ended = await create();
 
@@ -96,7 +96,7 @@ describe("coatcheck sessions", () => {
     expect(stdout).not.toMatch(/[\u001b\r]/);
   });
 
-  it("exits 1 where there is no such session", async () => {
+  it("exits with 1 if the session does not exist", async () => {
     const missing = `00${"a".repeat(22)}`;
 
     expect(await coatcheck("sessions", "get", missing)).toMatchObject({
@@ -105,20 +105,20 @@ describe("coatcheck sessions", () => {
     });
     expect(await coatcheck("sessions", "revoke", missing)).toMatchObject({
       code: 1,
-      stderr: `There is no session ${missing}\n`,
+      stderr: `Session ${missing} was not found.\n`,
     });
   });
 });
 
-describe("coatcheck sessions, of many", () => {
+describe("coatcheck sessions find, revoke-listed and revoke-tenant", () => {
   const YES = ["--yes", "--note", "ticket 9"] as const;
 
-  /** Runs a command whose question is answered. */
+  /** Runs a command with `answer` on its standard input. */
   async function answered(answer: string, ...args: readonly string[]): Promise<OperatorRun> {
     return await runOperator(args, { COATCHECK_TARGET: authority.address }, `${answer}\n`);
   }
 
-  it("finds them, and ends what was listed and no other", async () => {
+  it("finds sessions, and revokes only the listed ones", async () => {
     const device = { id: "kiosk", name: "", ipAddress: "192.0.2.9", userAgent: "" };
     const found = (await api.create({ tenantId, device })).session?.sessionId ?? "";
     const other = await create();
@@ -144,16 +144,16 @@ describe("coatcheck sessions, of many", () => {
     ]);
   });
 
-  it("says where there are more than it may show", async () => {
+  it("reports that the search stopped at --limit", async () => {
     for (const subject of ["a", "b", "c"]) await create(subject);
 
     const run = await coatcheck("--json", "sessions", "find", "--tenant", tenantId, "--limit", "1");
 
     expect(JSON.parse(run.stdout)).not.toHaveLength(3);
-    expect(run.stderr).toContain("--limit");
+    expect(run.stderr).toContain("The search stopped at --limit 1,");
   });
 
-  it("ends a tenant's only where the number comes back that it says", async () => {
+  it("revokes a tenant's sessions only after the operator types their number", async () => {
     await create("alice");
     await create("bob");
     const command = ["--json", "sessions", "revoke-tenant", tenantId] as const;
@@ -165,13 +165,15 @@ describe("coatcheck sessions, of many", () => {
 
     expect(silent).toMatchObject({ code: 1, stdout: "" });
     expect(wrong).toMatchObject({ code: 1, stdout: "" });
-    expect(wrong.stderr).toContain("no session was ended");
-    expect(right.stderr).toContain(`This ends 2 sessions of ${tenantId}. Type 2 to go on: `);
+    expect(wrong.stderr).toContain("you did not type 2. No session was revoked.");
+    expect(right.stderr).toContain(
+      `This will revoke 2 sessions of tenant ${tenantId}. Type 2 to confirm: `,
+    );
     expect(JSON.parse(right.stdout)).toMatchObject({ revoked_estimate: 2, partitions: 16 });
     expect(await json("sessions", "list", tenantId, "alice")).toEqual([]);
   });
 
-  it("counts a client's, and ends them without a question where it is told so", async () => {
+  it("counts a client's sessions with --dry-run, and revokes them without a prompt with --yes", async () => {
     await api.create({ tenantId, clientId: "tv" });
     await create("bob");
     const command = ["sessions", "revoke-tenant", tenantId, "--client", "tv"] as const;
@@ -185,11 +187,11 @@ describe("coatcheck sessions, of many", () => {
 });
 
 describe("coatcheck audit", () => {
-  it("follows the pages, also where one has nothing that was asked for", async () => {
+  it("keeps paging past a page that has no matching entry", async () => {
     const sessionId = await create();
     const call = { method: "m", caller: "loud", sessionId: "", reasonAdmin: "", statusCode: 7 };
     const flood = Array.from({ length: 64 }, () => ({ ...call, eventId: "e", tenantId: "loud" }));
-    // More than the authority looks at for one page.
+    // This is more than the authority scans for one page.
     for (let batch = 0; batch < 80; batch += 1) await store.audit.appendDenied(0, flood);
 
     expect(await json("audit", "--tenant", tenantId)).toMatchObject([{ session_id: sessionId }]);
@@ -197,7 +199,7 @@ describe("coatcheck audit", () => {
 });
 
 describe("coatcheck stats and incident", () => {
-  it("shows what the replica has done", async () => {
+  it("shows the statistics of the authority instance", async () => {
     await create();
 
     expect(await json("stats")).toMatchObject({
@@ -206,7 +208,7 @@ describe("coatcheck stats and incident", () => {
     });
   });
 
-  it("tightens, shows it, and ends it", async () => {
+  it("turns incident mode on, shows it, and turns it off", async () => {
     const set = await json("incident", "set", "--lasts", "10m", "--max-staleness", "1s");
     const during = await json("stats");
     const shown = await json("incident");
@@ -231,7 +233,7 @@ describe("coatcheck stats and incident", () => {
     expect(after).toEqual({ running: false });
   });
 
-  it("ends everything only when it is told the words", async () => {
+  it("revokes all sessions only with the exact confirmation phrase", async () => {
     const sessionId = await create();
 
     const refused = await coatcheck("incident", "revoke-all", "--confirm", "yes");
@@ -251,10 +253,10 @@ describe("the exit code of coatcheck", () => {
     ["an unknown reason", ["sessions", "revoke", "x", "--reason", "because"]],
     ["a client that is empty", ["sessions", "revoke-tenant", "x", "--client", "", "--yes"]],
     ["a duration without a unit", ["incident", "set", "--lasts", "10"]],
-    ["what the authority calls wrong", ["sessions", "get", "x"]],
+    ["an argument that the authority rejects", ["sessions", "get", "x"]],
     ["plaintext to another machine", ["--target", "authority.example:7443", "stats"]],
     ["a doctor without a Redis", ["doctor"]],
-  ])("is 2 for %s, with a sentence on stderr alone", async (_, args) => {
+  ])("is 2 for %s, with a message on stderr only", async (_, args) => {
     const run = await coatcheck(...args);
 
     expect(run).toMatchObject({ code: 2, stdout: "" });
@@ -262,10 +264,13 @@ describe("the exit code of coatcheck", () => {
     expect(run.stderr).not.toContain("    at ");
   });
 
-  it("is 3 where nobody listens", async () => {
+  it("is 3 if the connection is refused", async () => {
     const target = `127.0.0.1:${await freePort()}`;
 
-    expect(await coatcheck("--target", target, "stats")).toMatchObject({ code: 3, stdout: "" });
+    const run = await coatcheck("--target", target, "stats");
+
+    expect(run).toMatchObject({ code: 3, stdout: "" });
+    expect(run.stderr).toContain(`(--target ${target})`);
   });
 
   it("is 0 for help and version", async () => {
@@ -279,7 +284,7 @@ describe("the exit code of coatcheck", () => {
 });
 
 describe("coatcheck serve", () => {
-  it("is the authority, and drains on SIGTERM", async () => {
+  it("runs an authority instance, and drains on SIGTERM", async () => {
     const address = `127.0.0.1:${await freePort()}`;
     const child = startChild("server/src/cli/coatcheck.ts", {
       args: ["serve"],

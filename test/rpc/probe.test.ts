@@ -1,4 +1,4 @@
-// `coatcheck probe` against a real authority: what it measures, says and leaves behind.
+// Tests the measurements, output and cleanup of `coatcheck probe` against a real authority.
 
 import { randomUUID } from "node:crypto";
 
@@ -131,35 +131,41 @@ describe("coatcheck probe", () => {
   });
 
   it("exits 1 once a cache accepted for longer than the bound", async () => {
-    // Whatever the authority says reaches one instance late, and every other revoker at once.
+    // The proxy delays the authority's messages to one of the two SDK processes.
     proxy.delay(250);
     const child = start([authority.address, proxy.address], "--max-staleness", "50ms");
 
     expect(await child.exited).toEqual({ code: 1, signal: null });
-    expect(child.stdout).toMatch(/ exceeded .* ms after the OK, .*; bound 50 ms/);
-    expect(child.stderr).toBe("A revoked session was accepted for longer than the bound\n");
+    expect(child.stdout).toMatch(
+      / exceeded bound .* ms after the revoke call returned .*; staleness bound 50 ms/,
+    );
+    expect(child.stderr).toMatch(
+      /^A cache accepted a revoked session for longer than the staleness bound in 1 of \d+ rounds\.\n$/,
+    );
     expect(await left()).toBe(0);
   });
 
-  it("cannot tell without an authority, which is no violation: it exits 3", async () => {
+  it("reports unmeasured rounds and exits with 3 if the authority is unreachable", async () => {
     const child = start([`127.0.0.1:${await freePort()}`], "--rounds", "2");
 
     expect(await child.exited).toEqual({ code: 3, signal: null });
-    expect(child.stdout).toContain("cannot tell  cannot create a session: connection-refused");
-    expect(child.stdout).toContain("2 rounds: 0 within, 0 exceeded, 2 cannot tell");
+    expect(child.stdout).toContain("not measured    cannot create a session: connection-refused");
+    expect(child.stdout).toContain(
+      "2 rounds: 0 within the staleness bound, 0 exceeded it, 2 not measured",
+    );
   });
 
-  it("ends the session of a creation whose answer was lost", async () => {
+  it("revokes a session whose create response was lost", async () => {
     const child = start([proxy.address], "--interval", "1s");
-    await child.waitForLine(/ within /, START_MS);
-    // The next creation arrives, and nobody is told of it.
+    await child.waitForLine(/ within bound /, START_MS);
+    // The next create request arrives, but its response does not reach the probe.
     proxy.stall("server-to-client");
     await eventually(async () => (await left()) > 0);
     proxy.cut();
-    await child.waitForLine(/ cannot tell .* cannot create a session/);
+    await child.waitForLine(/ not measured .* cannot create a session/);
     proxy.heal();
     const told = child.stdout.length;
-    await eventually(() => child.stdout.slice(told).includes(" within "));
+    await eventually(() => child.stdout.slice(told).includes(" within bound "));
 
     expect(await child.kill("SIGTERM")).toEqual({ code: 0, signal: null });
     expect(await left()).toBe(0);
@@ -181,7 +187,7 @@ function expectMetrics(text: string): void {
   expect(Date.now() / 1000 - lastSuccess).toBeLessThan(600);
 }
 
-describe("a probe whose time is over", () => {
+describe("a probe whose --duration has elapsed", () => {
   it("finishes the round that it has begun", async () => {
     const probe = start([authority.address], "--duration", "100ms");
 

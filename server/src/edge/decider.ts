@@ -53,11 +53,11 @@ const REST_MAX_MS = 250;
 const HINTS = new Map([
   [
     "caller-unknown",
-    "give the edge a caller's key in COATCHECK_SERVICE_KEY_FILE, or --cert and --key",
+    "the authority does not recognize the edge; restart the edge with a service key in COATCHECK_SERVICE_KEY_FILE, or with --cert and --key",
   ],
   [
     "caller-not-allowed",
-    "the edge's caller needs every tenant of the file and the role validator, revoker to log out, and issuer to rotate or exchange",
+    "in the authority's configuration, grant the edge's caller every tenant in the edge's file and the role validator; logout also needs the role revoker, and token rotation or cookie exchange needs issuer",
   ],
 ]);
 
@@ -77,8 +77,12 @@ export class Decider {
     let visit: Visit | undefined;
     let verdict: Omit<Decision, "cookies">;
     try {
-      if (rule === undefined) throw unavailable("the proxy names no rule of the file");
-      if (request.method === "") throw unavailable("the proxy sends no X-Forwarded-Method");
+      if (rule === undefined)
+        throw unavailable(
+          "the proxy requested a rule that is not in the edge's configuration file",
+        );
+      if (request.method === "")
+        throw unavailable("the proxy did not send the X-Forwarded-Method header");
       // The gate follows nothing beyond `writeHeaders`. Spreads stand last: V8 is slow to add to one.
       visit = await settings.gate.open({ native: rule, onEnd: ignore, ...request });
       if (visit.refusal !== undefined) throw visit.refusal;
@@ -135,7 +139,8 @@ export class Decider {
     const issuedAtMs = clock.wallMs();
     const session = await coatcheck.require(demands);
     const { validation } = coatcheck;
-    if (validation.kind !== "valid") throw unavailable("the answer changed");
+    if (validation.kind !== "valid")
+      throw unavailable("the session's validation result changed before the assertion was signed");
     const { holdsForMs, ageMs, source } = validation;
     // Without Syncs a lease runs out. An assertion from its very end would expire on its way.
     if (mayWait && source === "cache" && holdsForMs < Math.min(REST_MAX_MS, ageMs / 8)) {
@@ -143,20 +148,22 @@ export class Decider {
       return await this.#prove(coatcheck, demands, false);
     }
     if (holdsForMs === 0)
-      throw unavailable("the authority lets no answer be kept, so none is signed");
+      throw unavailable(
+        "cannot sign an assertion, because the validation may not be cached; incident mode may have turned caching off",
+      );
     return { session, issuedAtMs, expiresAtMs: issuedAtMs + holdsForMs };
   }
 
   #warn(cause: unknown, rule: string): void {
     const { clock, log } = this.#parts;
     const reason = cause instanceof SessionAuthorityError ? cause.reason : cause;
-    const why = typeof reason === "string" ? reason : "a fault of the edge";
+    const why = typeof reason === "string" ? reason : "internal error in the edge";
     if (clock.monotonicMs() < (this.#warnedAtMs.get(why) ?? -Infinity) + WARN_EVERY_MS) return;
     this.#warnedAtMs.set(why, clock.monotonicMs());
     const trace = reason instanceof Error ? traceOf(reason) : undefined;
     log.warn(
       { why, hint: HINTS.get(why), rule: rule.slice(0, 64), trace },
-      "requests are answered with 503",
+      "the edge could not check a request and responded with 503; the why field has the cause",
     );
   }
 }

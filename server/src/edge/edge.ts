@@ -65,7 +65,8 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
   const decisions = metrics.provider
     .getMeter("coatcheck")
     .createCounter("coatcheck.edge.decisions", {
-      description: "Answers, by rule and by ok or the code of the refusal",
+      description:
+        "Requests that the edge checked, by rule and by result code (ok, or the reason for the refusal)",
     });
   const decider = new Decider({ settings, clock, log, decisions });
   const api = createHttpApi({
@@ -84,14 +85,17 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
   async function serve(protocol: Protocol, start: (listen: ListenAddress) => Promise<Listener>) {
     const listen = options.listen[protocol];
     if (listen === undefined) return;
-    const failed = `Cannot listen on ${listen.host}:${listen.port}`;
+    const failed = `Cannot listen on ${listen.host}:${listen.port} (--${protocol})`;
     if (!isLoopback(listen.host) && options.dangerousPlaintext !== true) {
       throw new ListenError(
-        `${failed}: the edge has no TLS. Run it beside its proxy, or give --dangerous-plaintext`,
+        `${failed}: this is not a loopback address, and the edge has no TLS. ` +
+          "Run the edge on the same machine as its proxy, or pass --dangerous-plaintext.",
       );
     }
     const listener = await start(listen).catch(() => {
-      throw new ListenError(`${failed}: it is taken, or no address of this machine`);
+      throw new ListenError(
+        `${failed}: the port is in use or needs privileges, or this machine does not have that address.`,
+      );
     });
     listeners.push(listener);
     addresses[protocol] = listener.address;
@@ -126,7 +130,7 @@ function followFile(options: EdgeOptions): LiveFile<Gated & { sessions: SessionC
       });
       if (before !== undefined && !isDeepStrictEqual(read.client, before.client)) {
         throw new ConfigurationFileError(
-          "other tenants and another cache_entries_max need a restart",
+          "the set of tenants or cache_entries_max has changed; restart the edge to apply this change",
         );
       }
       try {

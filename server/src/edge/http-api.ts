@@ -55,11 +55,16 @@ export function createHttpApi(parts: ApiParts): RequestListener {
     const [path = ""] = (request.url ?? "").split("?", 1);
     const [, start = path, rule = ""] = /^(\/v1\/[a-z]+\/)(.*)$/.exec(path) ?? [];
     const body = await bodyOf(request, start);
-    if (body === undefined) return mistake(413, `The body must be at most ${BODY_BYTES_MAX} bytes`);
+    if (body === undefined)
+      return mistake(413, `The request body must be at most ${BODY_BYTES_MAX} bytes`);
     const [method = request.method, reply] = routes.get(start) ?? [];
-    if (reply === undefined) return mistake(404, "There is no such path: see /docs");
+    if (reply === undefined)
+      return mistake(404, "Unknown path. GET /docs lists the edge's endpoints.");
     if (method !== request.method)
-      return { ...mistake(405, `Use the method ${String(method)}`), headers: { allow: method } };
+      return {
+        ...mistake(405, `Use the method ${String(method)} for this path`),
+        headers: { allow: method },
+      };
     return await reply(request, rule, body);
   }
 
@@ -148,7 +153,8 @@ async function validate(decider: Decider, body: Buffer, rule: string): Promise<R
   if (data === undefined) {
     return mistake(
       400,
-      `The body must be JSON of at most ${JSON_BYTES_MAX} bytes, with the texts token and, if known, ip_address and user_agent`,
+      `The request body must be a JSON object of at most ${JSON_BYTES_MAX} bytes (received ${body.length}), ` +
+        'with the string "token", optionally the strings "ip_address" and "user_agent", and no other keys',
     );
   }
   const headers = new Map([

@@ -43,7 +43,7 @@ export function renderOpenApi(text: string): string {
       tag("style", STYLE) +
       tag("h1", info.title) +
       tag("p", info.description),
-    '<p>For tools: <a href="openapi.yaml">openapi.yaml</a></p>',
+    '<p>Download the OpenAPI specification: <a href="openapi.yaml">openapi.yaml</a></p>',
     ...operations,
     tag("h2", "Schemas") +
       tag("pre", stringify(components.schemas, { aliasDuplicateObjects: false })),

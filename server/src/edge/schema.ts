@@ -5,7 +5,9 @@ import { duration, name, tenantId, whole } from "../configuration/fields.js";
 /* The file of an edge. `docs/operations/edge.md` says what each key means. */
 
 const DAY_MS = 86_400_000;
-const text = z.string().regex(/^.{1,1024}$/, { error: "a text of 1 to 1024 characters" });
+const text = z
+  .string()
+  .regex(/^.{1,1024}$/, { error: "a string of 1 to 1024 characters on one line" });
 
 function texts(most: number): z.ZodArray<z.ZodString> {
   return z.array(text).min(1).max(most);
@@ -30,7 +32,8 @@ const rule = z
   .refine(
     (given) => given.session !== "optional" || !Object.keys(demands).some((key) => key in given),
     {
-      error: "without requirements where the session is optional",
+      error:
+        "a rule without min_aal, max_auth_age, required_amr and clients, because it has session: optional",
     },
   );
 

@@ -54,7 +54,9 @@ export function readSettings(text: string, locate: Locate): EdgeSettings {
   );
   for (const [name, { audience }] of rules) {
     if (audience !== undefined && assertions === undefined) {
-      throw new ConfigurationFileError(`rules.${name}.audience: it needs the section assertions`);
+      throw new ConfigurationFileError(
+        `rules.${name}.audience requires a top-level assertions section with an issuer and key_files`,
+      );
     }
   }
   const tenants = new Set([file.tenant, ...[...rules.values()].map(({ tenantId }) => tenantId)]);
@@ -127,10 +129,10 @@ function readFiles(locate: Locate, key: string, paths: readonly string[]): Buffe
     try {
       const bytes = readSmallFile(locate(path), SECRET_BYTES_MAX);
       if (decodeText(bytes).trim() !== "") return bytes;
-      throw new ConfigurationFileError(`${key}[${index}]: it is empty`);
+      throw new ConfigurationFileError(`${key}[${index}]: the file is empty`);
     } catch (error) {
       if (!(error instanceof UnreadableFileError)) throw error;
-      throw new ConfigurationFileError(`${key}[${index}]: it ${error.why}`);
+      throw new ConfigurationFileError(`${key}[${index}]: the file ${error.why}`);
     }
   });
 }
@@ -161,6 +163,6 @@ function toKey(bytes: Buffer, index: number): KeyObject {
     if (error instanceof PemError) cause = `, but it ${error.why}`;
   }
   throw new ConfigurationFileError(
-    `assertions.key_files[${index}]: it must be a private Ed25519 key in PEM${cause}`,
+    `assertions.key_files[${index}]: the file must contain an Ed25519 private key in PEM format${cause}`,
   );
 }

@@ -38,7 +38,9 @@ export class Signer {
       first === undefined ||
       keys.some((key, at) => keys.findIndex((other) => other.equals(key)) < at)
     ) {
-      throw new RangeError("assertions.key_files: the keys must differ");
+      throw new RangeError(
+        "assertions.key_files lists the same key more than once; remove the duplicate",
+      );
     }
     this.#issuer = issuer;
     this.#key = first;

@@ -50,7 +50,8 @@ export class Checkpoint {
       return file.parse(JSON.parse(readTextFile(this.#path, FILE_BYTES_MAX))).progress;
     } catch {
       throw new CheckpointError(
-        `Cannot go on from ${this.#path}: it is no checkpoint of this command line`,
+        `Cannot resume from ${this.#path}: the file is unreadable, or is not a checkpoint of an import with these options. ` +
+          "Use the original options, or pass a new path to --checkpoint to start again.",
       );
     }
   }
@@ -60,8 +61,9 @@ export class Checkpoint {
     try {
       writeFileSync(`${this.#path}.new`, JSON.stringify({ job: this.#job, progress }));
       renameSync(`${this.#path}.new`, this.#path);
-    } catch {
-      throw new CheckpointError(`Cannot write ${this.#path}`);
+    } catch (error) {
+      const code = error instanceof Error && "code" in error ? String(error.code) : "unknown";
+      throw new CheckpointError(`Cannot write the checkpoint file ${this.#path} (${code})`);
     }
   }
 

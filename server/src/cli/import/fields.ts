@@ -99,7 +99,9 @@ export class Fields {
       }
       const isRounded = Number.isInteger(inner) !== Number.isSafeInteger(inner);
       if (!(inner instanceof JavaObject) && !isRounded) return inner;
-      throw new UnreadableError(`${path} has a Java object, or a number of 2^53 or more`);
+      throw new UnreadableError(
+        `${path} cannot be copied as JSON, because it contains a Java object or an integer of 2^53 or more`,
+      );
     });
   }
 

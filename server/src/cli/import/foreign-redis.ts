@@ -35,9 +35,11 @@ export class ForeignRedisError extends Error {
     const word = /^(?:connect |getaddrinfo )?([A-Z_]{3,20})\b/.exec(message)?.[1];
     const hint =
       error instanceof DatabaseError
-        ? ": cannot select the database in --from; check its number, and that the user has +select"
+        ? ": cannot select the database in --from; check the database number, and that the Redis user has the +select permission"
         : "";
-    super(`Cannot read the Redis to import from: ${word ?? "no connection, or no answer"}${hint}`);
+    super(
+      `Cannot read from the source Redis: ${word ?? "the connection failed or timed out"}${hint}`,
+    );
   }
 }
 

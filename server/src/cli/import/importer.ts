@@ -100,10 +100,14 @@ export class Importer {
         }
         const size = ForeignSession.encode(item).finish().length;
         if (size <= BATCH_BYTES_MAX) return [{ item, size }];
-        this.#refuse(`more than ${BATCH_BYTES_MAX} bytes are mapped`);
+        this.#refuse(`the mapped fields and attributes exceed ${BATCH_BYTES_MAX} bytes`);
       } catch (error) {
         // Users write these values, and none may stop the import. Other messages may quote them.
-        this.#refuse(error instanceof UnreadableError ? error.message : "a value cannot be read");
+        this.#refuse(
+          error instanceof UnreadableError
+            ? error.message
+            : "a value in the source session cannot be read",
+        );
       }
       return [];
     });
@@ -123,7 +127,9 @@ export class Importer {
       for (const { error } of results) {
         if (error === undefined || error.code === REFUSED) continue;
         if (mayWait && PASSING.has(error.code)) continue;
-        throw new ImportStoppedError(`Cannot go on with the import: ${error.message}`);
+        throw new ImportStoppedError(
+          `The import stopped because the authority returned an error: ${error.message}`,
+        );
       }
       fruitless = isSettled.includes(true) ? 0 : fruitless + 1;
       open = open.filter((_item, index) => isSettled[index] !== true);

@@ -69,7 +69,9 @@ export function mapRecord(
     if (parsed?.hasZone === false) onZoneless?.(map[fact]);
     // An unknown time of login satisfies no requirement, but an unknown end would extend a session.
     if (parsed !== undefined || fact !== "not_after") return parsed?.atMs;
-    throw new UnreadableError(`${map[fact]} has no value, so the end of the session is unknown`);
+    throw new UnreadableError(
+      `${map[fact]} has no value, so the session's expiry (not_after) is unknown`,
+    );
   }
   if ([unless].flat().some((path) => fields.get(path) !== undefined)) return "skipped";
   const { subject, actor } = format.login(fields, mapping);
@@ -107,7 +109,9 @@ export function mapRecord(
 function refuseHiddenMarker(fields: Fields, path: string): void {
   const { value = "", missing } = fields.locate(path);
   if (missing === undefined || typeof value === "object" || value === "" || value === false) return;
-  throw new UnreadableError(`${path} leads into a value that is not an object`);
+  throw new UnreadableError(
+    `the path ${path} cannot be checked, because one of its parent values is not an object`,
+  );
 }
 
 function attributesOf(fields: Fields, { attribute = {} }: Mapping): Map<string, string> {

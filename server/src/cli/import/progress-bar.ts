@@ -13,7 +13,7 @@ export class ProgressBar {
     // Keys come and go during the walk.
     const share = keys >= this.#total ? 1 : keys / this.#total;
     const bar = "#".repeat(Math.floor(share * WIDTH)).padEnd(WIDTH, ".");
-    const line = `[${bar}] ${Math.floor(share * 100)} %, ${keys} of ${this.#total} keys`;
+    const line = `[${bar}] ${Math.floor(share * 100)} %, ${keys} of ${this.#total} keys scanned`;
     const tenths = Math.floor(share * 10);
     if (process.stderr.isTTY) process.stderr.write(`\r${line}`);
     else if (tenths > this.#tenths) process.stderr.write(`${line}\n`);

@@ -44,10 +44,17 @@ export function addAdminCommands(program: Command, run: Runner): void {
   program
     .command("stats")
     .description(
-      "what the replica has done and holds; with an option, the sessions of the last days",
+      "show the counters of one authority instance, or daily session statistics with --days or --tenant",
     )
-    .option("--days <count>", "so many days (UTC) up to today, at most 31", parseCount)
-    .option("--tenant <tenant>", "only of this tenant")
+    .option(
+      "--days <count>",
+      "show statistics for this many days (UTC), including today; at most 31",
+      parseCount,
+    )
+    .option(
+      "--tenant <tenant>",
+      "show statistics for this tenant only; covers today unless --days is set",
+    )
     .action(async ({ days, tenant }: { readonly days?: number; readonly tenant?: string }) => {
       await run(async (operator) => {
         if (days === undefined && tenant === undefined) await printStats(operator);
@@ -56,8 +63,10 @@ export function addAdminCommands(program: Command, run: Runner): void {
     });
   program
     .command("reap")
-    .description("clear away what is over until nothing is due, as replicas do by themselves")
-    .option("--once", "one round, also where more is due")
+    .description(
+      "record expiries and delete old session records now; authority instances also do this automatically",
+    )
+    .option("--once", "run only one cleanup round, even if more work remains")
     .action(async ({ once = false }: { readonly once?: boolean }) => {
       await run(async (operator) => {
         await reap(operator, once);
@@ -65,7 +74,9 @@ export function addAdminCommands(program: Command, run: Runner): void {
     });
   program
     .command("watchers")
-    .description("who follows this replica, and how far behind")
+    .description(
+      "list the clients that follow one authority instance's revocation log, and their lag",
+    )
     .action(async () => {
       await run(printWatchers);
     });
@@ -101,15 +112,24 @@ async function printPeriod(
   const getStats = connection.admin.getStats.bind(connection.admin);
   const { period, days, activeSessions } = await call(connection, getStats, request);
   if (period === undefined) {
-    throw new CommandError(EXIT.failed, "The authority is of a version that keeps no statistics");
+    throw new CommandError(
+      EXIT.failed,
+      "This version of the authority has no daily statistics. Upgrade it, or omit --days and --tenant.",
+    );
   }
   const active = Number(activeSessions);
   print.list(PERIOD_COLUMNS, [
     ...days.map(viewPeriod),
     { ...viewPeriod(period), day: "all", active },
   ]);
-  print.note(`${active} active now. --json has the reasons and the histogram of durations.`);
-  if (period.partial) print.note("Some may be missing: there were too many tenants on a day.");
+  print.note(
+    `Active sessions now: ${active}. Add --json for revocation reasons and a histogram of session durations.`,
+  );
+  if (period.partial) {
+    print.note(
+      "The counts may be too low, because on at least one day there were more tenants than the authority keeps separate statistics for.",
+    );
+  }
 }
 
 function viewPeriod(stats: PeriodStats): Row {

@@ -7,20 +7,24 @@ import { printableJson } from "../../base/printable.js";
 import { buildSettings } from "../../configuration/settings.js";
 import { readOrRefuse } from "./configuration.js";
 import { CommandError, EXIT } from "./exit.js";
+import { paragraphs } from "./help.js";
 import { standardInputLines } from "./input.js";
 
 /** Adds `archive decrypt`. It needs the keys, and neither an authority nor Redis. */
 export function addArchiveCommands(program: Command): void {
   program
     .command("archive")
-    .description("the archive of ended sessions")
+    .description("work with the archive of ended sessions")
     .command("decrypt")
-    .description("print the lines of standard input with their attributes in plain")
-    .argument("<config>", "a configuration file that names the keys")
+    .description("read archive lines from standard input and print them with decrypted attributes")
+    .argument("<config>", "configuration file that lists the encryption keys")
     .addHelpText(
       "after",
-      "\nEach line needs the key of its key_id, also one that replicas no longer have:\n" +
-        "  coatcheck archive decrypt keys.yaml < ended.jsonl",
+      paragraphs(
+        "The configuration file must list the key for every key_id in the input, including keys " +
+          "that the authority no longer uses.",
+        "Example:\n  coatcheck archive decrypt keys.yaml < ended.jsonl",
+      ),
     )
     .action(decrypt);
 }
@@ -44,7 +48,8 @@ async function decrypt(path: string): Promise<void> {
   if (unopened > 0) {
     throw new CommandError(
       EXIT.failed,
-      `Lines left as they were, damaged or without their key: ${unopened}. The first is line ${firstUnopened}.`,
+      `Could not decrypt ${unopened} of ${number} lines, which were printed unchanged. ` +
+        `The first is line ${firstUnopened}. Such a line is damaged, or its key is missing from ${path}.`,
     );
   }
 }

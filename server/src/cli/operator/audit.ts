@@ -31,12 +31,16 @@ const PAGE_SIZE_MAX = 500;
 export function addAuditCommand(program: Command, run: Runner): void {
   program
     .command("audit")
-    .description("who did what, and who was refused, newest first")
-    .option("--tenant <tenant>", "only of this tenant", "")
-    .option("--subject <subject>", "only of this subject", "")
-    .option("--session <session-id>", "only of this session", "")
-    .option("--since <instant>", "not before: 2026-01-31T12:00:00Z, or 5m ago", parseSince)
-    .option("--limit <count>", "at most so many", parseCount, 50)
+    .description("show the audit trail of changes and denied calls, newest first")
+    .option("--tenant <tenant>", "show only entries for this tenant", "")
+    .option("--subject <subject>", "show only entries for this subject (user)", "")
+    .option("--session <session-id>", "show only entries for this session", "")
+    .option(
+      "--since <instant>",
+      "show only entries since this time, such as 2026-01-31T12:00:00Z, or 5m for five minutes ago",
+      parseSince,
+    )
+    .option("--limit <count>", "maximum number of entries to show", parseCount, 50)
     .addHelpText("after", INSTANT_HELP)
     .action(async (options: AuditOptions) => {
       await run(async (operator) => {

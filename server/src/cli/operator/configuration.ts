@@ -13,11 +13,13 @@ import type { Printer } from "./print.js";
 export function addConfigurationCommands(program: Command, printer: () => Printer): void {
   program
     .command("config")
-    .description("the configuration file")
+    .description("work with the authority's configuration file")
     .command("check")
-    .description("read a configuration file as the authority does, and say what is wrong with it")
-    .argument("<file>", "the file, as COATCHECK_CONFIG would name it")
-    .option("--strict", "a doubt fails too")
+    .description(
+      "validate a configuration file without starting an authority, and report errors and warnings",
+    )
+    .argument("<file>", "path of the YAML file, as you would set it in COATCHECK_CONFIG")
+    .option("--strict", "also exit with code 1 if there are warnings")
     .action((path: string, options: { readonly strict?: boolean }) => {
       const { file, text } = readWithText(path);
       const { policies, tenants, callers = [] } = file;
@@ -31,7 +33,10 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
         notices: noticesOf(file),
       });
       if (doubts.length > 0 && options.strict === true) {
-        throw new CommandError(EXIT.failed, `Doubtful: ${path}`);
+        throw new CommandError(
+          EXIT.failed,
+          `The check of ${path} failed, because --strict treats warnings as errors (found ${doubts.length}).`,
+        );
       }
     });
 }

@@ -59,6 +59,8 @@ export interface Connection {
   readonly sessions: SessionServiceClient;
   readonly revocations: RevocationServiceClient;
   readonly admin: AdminServiceClient;
+  /** The authority's address, for error messages. */
+  readonly target: string;
   /** Carries the service key, if there is one. */
   readonly metadata: Metadata;
   close(): void;
@@ -96,6 +98,7 @@ export function connect(options: ConnectionOptions): Connection {
     sessions,
     revocations,
     admin,
+    target,
     metadata,
     close: () => {
       for (const client of [sessions, revocations, admin]) client.close();
@@ -118,7 +121,7 @@ function onOwnGrpc<Class extends { service: ServiceDefinition; serviceName: stri
  * authority has no room for now is made again when it says, within the same time.
  */
 export async function call<Request, Response>(
-  { metadata }: Pick<Connection, "metadata">,
+  { metadata, target }: Pick<Connection, "metadata" | "target">,
   method: UnaryMethod<Request, Response>,
   request: Request,
 ): Promise<Response> {
@@ -132,7 +135,7 @@ export async function call<Request, Response>(
     if (error === null) return response;
     const pauseMs = error.code === status.RESOURCE_EXHAUSTED ? retryAfterMs(error) : undefined;
     if (pauseMs === undefined || systemClock.wallMs() + pauseMs >= deadline) {
-      throw toCommandError(error);
+      throw toCommandError(error, target);
     }
     await sleep(pauseMs);
   }
@@ -144,12 +147,20 @@ interface Answer<Response> {
 }
 
 /** Ends the command with the status, the reason and the sentence of a failed call. */
-export function toCommandError(error: ServiceError): CommandError {
+export function toCommandError(error: ServiceError, target: string): CommandError {
   const failure = connectionFailureOf(error.details);
   const reason = failure ?? reasonOf(error);
   const label = reason === "" ? status[error.code] : `${status[error.code]} ${reason}`;
-  const why = failure === undefined ? inOneLine(error.details) : CONNECTION_FAILURES[failure];
+  const why =
+    failure === undefined
+      ? inOneLine(error.details)
+      : `${CONNECTION_FAILURES[failure]} (--target ${shownTarget(target)})`;
   return new CommandError(exitCodeOf(error.code), `${label}: ${why}`);
+}
+
+/** Omits credentials, which a URL that was passed as the target by mistake can contain. */
+function shownTarget(target: string): string {
+  return target.replace(/^.*@/s, "[redacted]@").slice(0, 200);
 }
 
 function inOneLine(details: string): string {
@@ -180,7 +191,10 @@ function detailOf(error: ServiceError, type: string): Buffer | undefined {
 export function readSecurity(options: ConnectionOptions): Security {
   const { ca, cert, key } = options;
   if ((cert === undefined) !== (key === undefined)) {
-    throw new CommandError(EXIT.usage, "Cannot use --cert without --key, or the other way round");
+    throw new CommandError(
+      EXIT.usage,
+      `${cert === undefined ? "--key requires --cert" : "--cert requires --key"}. Pass both or neither.`,
+    );
   }
   if (options.tls === true || ca !== undefined || cert !== undefined) {
     return readTls(options);
@@ -188,7 +202,8 @@ export function readSecurity(options: ConnectionOptions): Security {
   if (options.plaintext !== true && !hostsOf(options.target).every(isLoopback)) {
     throw new CommandError(
       EXIT.usage,
-      `Cannot speak plaintext to ${options.target}: give --tls or --ca, or --plaintext if you must`,
+      `Refusing to connect to ${shownTarget(options.target)} without TLS, because it is not a loopback address. ` +
+        "Pass --tls or --ca to use TLS, or --plaintext to connect without encryption.",
     );
   }
   return "plaintext";

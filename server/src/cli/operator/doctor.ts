@@ -13,6 +13,7 @@ import { inspectRedis, InspectionError } from "../../store/redis/doctor/inspect-
 import { parseRedisUrl } from "../../store/redis/link/connection.js";
 import { CertificateError } from "../../transport/certificate-files.js";
 import { CommandError, EXIT } from "./exit.js";
+import { variableList } from "./help.js";
 import type { Printer } from "./print.js";
 
 /** Adds `doctor`: it asks Redis, not the authority, if it can be trusted with sessions. */
@@ -20,9 +21,19 @@ export function addDoctorCommand(program: Command, printer: () => Printer): void
   program
     .command("doctor")
     .description(
-      "look at the Redis of COATCHECK_REDIS_URL: what would lose sessions or revocations",
+      "check the Redis at COATCHECK_REDIS_URL for settings that could lose sessions or revocations",
     )
-    .option("--strict", "a warning fails too")
+    .option("--strict", "also exit with code 1 if there are warnings")
+    .addHelpText(
+      "after",
+      variableList([
+        "COATCHECK_REDIS_URL",
+        "COATCHECK_REDIS_PASSWORD_FILE",
+        "COATCHECK_REDIS_CA",
+        "COATCHECK_NAMESPACE",
+        "COATCHECK_NO_AUDIT",
+      ]),
+    )
     .action(async (options: { readonly strict?: boolean }) => {
       const findings = await inspect();
       printer().list(
@@ -34,7 +45,10 @@ export function addDoctorCommand(program: Command, printer: () => Printer): void
       );
       if (failing.length > 0) {
         const names = [...new Set(failing.map(({ check }) => check))];
-        throw new CommandError(EXIT.failed, `Not fit for sessions: ${names.join(", ")}`);
+        throw new CommandError(
+          EXIT.failed,
+          `Redis failed these checks: ${names.join(", ")}. See the findings for details.`,
+        );
       }
     });
 }
@@ -42,7 +56,10 @@ export function addDoctorCommand(program: Command, printer: () => Printer): void
 async function inspect(): Promise<readonly Finding[]> {
   const { redisUrl, namespace, redisCaPath, redisPasswordPath, noAudit } = readOrRefuse();
   if (redisUrl === undefined) {
-    throw new CommandError(EXIT.usage, "Set COATCHECK_REDIS_URL: without it there is no Redis");
+    throw new CommandError(
+      EXIT.usage,
+      "COATCHECK_REDIS_URL is not set. Set it to the Redis that you want to check, such as redis://127.0.0.1:6379.",
+    );
   }
   try {
     parseRedisUrl(redisUrl);

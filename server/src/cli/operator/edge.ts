@@ -20,17 +20,30 @@ interface EdgeFlags {
 export function addEdgeCommand(program: Command, authority: () => ConnectionOptions): void {
   program
     .command("edge")
-    .description("answer a proxy from the SDK's cache, for services in any language")
-    .argument("<file>", "its tenant and rules, in YAML")
+    .description(
+      "run the edge, which checks sessions for a reverse proxy such as nginx, Caddy or Envoy",
+    )
+    .argument("<file>", "YAML file with the edge's tenant and rules")
     .addOption(
-      new Option("--http <address>", "serve forward-auth and JSON: a port, or host:port")
+      new Option("--http <address>", "port or host:port for the forward-auth and JSON endpoints")
         .argParser(listenArgument)
         .default(listenArgument("7480"), "7480"),
     )
-    .option("--grpc <address>", "serve Envoy's ext_authz", listenArgument)
-    .option("--metrics <address>", "serve metrics for Prometheus", listenArgument)
-    .option("--dangerous-plaintext", "listen beyond this machine, without TLS")
-    .option("--check", "only say whether the file can be used")
+    .option(
+      "--grpc <address>",
+      "port or host:port for Envoy's ext_authz gRPC service; off by default",
+      listenArgument,
+    )
+    .option(
+      "--metrics <address>",
+      "port or host:port for Prometheus metrics; off by default",
+      listenArgument,
+    )
+    .option(
+      "--dangerous-plaintext",
+      "allow listening on non-loopback addresses, although the edge has no TLS and does not authenticate the proxy",
+    )
+    .option("--check", "validate the YAML file and exit")
     .action(async (file: string, flags: EdgeFlags) => {
       await run(file, flags, authority());
     });
@@ -65,13 +78,13 @@ async function run(
   });
   if (check) {
     await edge.close();
-    console.log(`${configurationPath} can be used`);
+    console.log(`${configurationPath} is valid`);
     return;
   }
   process.on("SIGHUP", edge.reload.bind(edge));
   await untilStopped(async (stop) => {
     const served = Object.entries(edge.addresses).map((pair) => pair.join(" "));
-    console.log(`The edge of ${connection.target} listens: ${served.join(", ")}`);
+    console.log(`The edge for the authority at ${connection.target} listens: ${served.join(", ")}`);
     await once(stop, "abort");
   });
   await edge.close();

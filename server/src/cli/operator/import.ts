@@ -16,6 +16,7 @@ import { parseCount } from "./audit.js";
 import { runBulk } from "./bulk.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
+import { paragraphs } from "./help.js";
 import { parseName } from "./many-sessions.js";
 import type { Operator, Runner } from "./operator.js";
 import type { Printer, Row } from "./print.js";
@@ -48,59 +49,100 @@ const DEFAULT_RATE = 250;
 
 /** Adds `import`: it reads the Redis of another session store, and calls the authority. */
 export function addImportCommand(program: Command, run: Runner): void {
-  program
-    .command("import <tenant>")
-    .description("take over the sessions of another store's Redis, each once")
-    .requiredOption("--from <url>", "that Redis, without its password")
-    .option("--from-password-file <file>", "its password")
-    .option("--from-ca <file>", "who signed its certificate")
+  const command = program
+    .command("import")
+    .description("import sessions from another session store's Redis; no session is imported twice")
+    .argument("<tenant>", "id of the tenant to import the sessions into");
+  withSourceOptions(command)
+    .option("--anonymous", "also import sessions that have no subject")
+    .option(
+      "--policy <policy>",
+      "policy for imported sessions, instead of the policy named default; its timeouts apply if they are shorter than the source's",
+    )
+    .option("--client <client-id>", "client id to set on imported sessions")
+    .option(
+      "--origin <origin>",
+      "origin label to set on imported sessions; use a different label for each source store",
+      parseName,
+      "import",
+    )
+    .option(
+      "--rate <count>",
+      "maximum number of sessions to import per second",
+      parseCount,
+      DEFAULT_RATE,
+    )
     .addOption(
-      new Option("--format <format>", "its layout")
-        .choices(Object.keys(FORMATS))
-        .makeOptionMandatory(),
+      new Option(
+        "--checkpoint <file>",
+        "save progress in this file, and resume from it if it exists",
+      ).conflicts(["dryRun", "compare"]),
     )
-    .option("--prefix <prefix>", "what its keys have before the id, if not the format's")
-    .option("--map <fact=path>", `where to find ${FACTS.join(", ")}`, parseFact)
-    .option("--attribute <name=path>", "copy this value; a name alone is its own path", parsePath)
+    .option("--dry-run", "report what would be imported, without importing anything")
     .option(
-      "--sliding <duration>",
-      "idle timeout of the source store; without one, the remaining TTL becomes the absolute expiry",
-      parseSliding,
+      "--compare",
+      "compare the source with Coatcheck without importing, and exit with code 1 if they differ",
     )
-    .option("--unless <path>", "leave out sessions with a value here; repeatable", parseUnless)
-    .option(
-      "--login-class <class>",
-      "spring: an Authentication class of yours that is always a complete login; repeatable",
-      parseList,
-    )
-    .option(
-      "--require-role <role>",
-      "spring: a login is complete only with one of these granted authorities; repeatable",
-      parseList,
-    )
-    .option("--anonymous", "also sessions without a subject")
-    .option("--policy <policy>", "their policy, if not default; where it is shorter, it holds")
-    .option("--client <client-id>", "their client")
-    .option("--origin <origin>", "their origin, one for each store", parseName, "import")
-    .option("--rate <count>", "at most so many in a second", parseCount, DEFAULT_RATE)
-    .addOption(
-      new Option("--checkpoint <file>", "keep the place there, and go on from it").conflicts([
-        "dryRun",
-        "compare",
-      ]),
-    )
-    .option("--dry-run", "only say what would happen")
-    .option("--compare", "only compare both stores, and fail where they differ")
     .addHelpText(
       "after",
-      "\nA date without a time zone is read in this machine's zone, which TZ overrides." +
-        "\nThe exception is a plain day such as 2026-01-31, which is midnight UTC.",
+      paragraphs(
+        "A path selects a value in a source session with dot notation, such as passport.user.",
+        "A date without a time zone is read in this machine's zone, which the variable TZ " +
+          "overrides. The exception is a plain day such as 2026-01-31, which is midnight UTC.",
+      ),
     )
     .action(async (tenantId: string, options: ImportOptions) => {
       await run(async (operator) => {
         await importSessions(operator, { ...options, tenantId }).catch(explain);
       });
     });
+}
+
+/** Adds the options that locate the source Redis and describe its sessions. */
+function withSourceOptions(command: Command): Command {
+  return command
+    .requiredOption("--from <url>", "URL of the source Redis, without a password (required)")
+    .option("--from-password-file <file>", "file that contains the password of the source Redis")
+    .option("--from-ca <file>", "CA certificates (PEM) for verifying the source Redis")
+    .addOption(
+      new Option("--format <format>", "storage format of the source sessions; required")
+        .choices(Object.keys(FORMATS))
+        .makeOptionMandatory(),
+    )
+    .option(
+      "--prefix <prefix>",
+      "Redis key prefix of the source sessions, if it differs from the format's default",
+    )
+    .option(
+      "--map <field=path>",
+      `read a session field from this path; repeatable; the fields are ${FACTS.join(", ")}`,
+      parseFact,
+    )
+    .option(
+      "--attribute <name=path>",
+      "copy the value at this path into a session attribute; the path defaults to the name; repeatable",
+      parsePath,
+    )
+    .option(
+      "--sliding <duration>",
+      "idle timeout of the source store; without one, the remaining TTL becomes the absolute expiry",
+      parseSliding,
+    )
+    .option(
+      "--unless <path>",
+      "skip sessions that have a value at this path; repeatable",
+      parseUnless,
+    )
+    .option(
+      "--login-class <class>",
+      "with --format spring, treat this custom Authentication class as a complete login; repeatable",
+      parseList,
+    )
+    .option(
+      "--require-role <role>",
+      "with --format spring, treat a login as complete only if it has this role (granted authority); if repeated, any one role is enough",
+      parseList,
+    );
 }
 
 async function importSessions(operator: Operator, job: Job): Promise<void> {
@@ -150,9 +192,11 @@ async function importSessions(operator: Operator, job: Job): Promise<void> {
           ...(compared ? { live_here: liveHere, only_here: [...onlyHere] } : {}),
           ...(isComplete ? {} : { incomplete: true }),
         });
-        for (const path of unusedPaths) print.note(`No session has ${path}: check its spelling.`);
+        for (const path of unusedPaths) {
+          print.note(`No source session has the path ${path}. Check its spelling.`);
+        }
       },
-      howToFinish: () => "Run the same command again: no session is imported twice.",
+      howToFinish: () => "Run the same command again to finish; no session is imported twice.",
     });
   } finally {
     await steps?.return(undefined);
@@ -188,7 +232,10 @@ function report(print: Printer, progress: Progress, findings: Row): void {
     ...findings,
   });
   if (shortened > 0) {
-    print.note(`${shortened} end sooner here than there if not used: see --policy.`);
+    print.note(
+      `${shortened} sessions expire sooner in Coatcheck than in the source store if they stay idle, ` +
+        "because the policy's timeouts are shorter. --policy selects the policy.",
+    );
   }
   if (zoneless.length > 0) {
     const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
@@ -207,14 +254,20 @@ function failUnlessClean(progress: Progress, onlyHere: ReadonlySet<string> | und
   if (found === anonymous) {
     throw new CommandError(
       EXIT.failed,
-      "Found no session with a subject: see --format, --prefix and --map",
+      `Found ${found} sessions in the source Redis, and none with a subject. Check --format, --prefix and --map subject=<path>.`,
     );
   }
-  if (refused > 0) throw new CommandError(EXIT.failed, `Refused: ${refused} of ${found} sessions`);
+  if (refused > 0) {
+    throw new CommandError(
+      EXIT.failed,
+      `${refused} of ${found} source sessions cannot be imported. The report lists the reasons under "refusals".`,
+    );
+  }
   if (onlyHere !== undefined && missing + onlyHere.size > 0) {
     throw new CommandError(
       EXIT.failed,
-      `The stores differ: ${missing} missing, ${onlyHere.size} only here`,
+      `The stores differ: ${missing} source sessions are missing from Coatcheck, and ` +
+        `${onlyHere.size} imported sessions are still active but were not matched in the source (see "only_here").`,
     );
   }
 }
@@ -253,7 +306,10 @@ function sourceOf({ from, fromPasswordFile: passwordPath, fromCa: caPath }: Job)
   } catch (error) {
     throw new CommandError(EXIT.usage, error instanceof Error ? error.message : "");
   }
-  throw new CommandError(EXIT.usage, "Cannot take a password in --from: give --from-password-file");
+  throw new CommandError(
+    EXIT.usage,
+    "The URL in --from must not contain a password, because other users of this machine can read command arguments. Use --from-password-file.",
+  );
 }
 
 function explain(error: unknown): never {
@@ -272,7 +328,9 @@ function parsePath(text: string, before: Paths | undefined): Paths {
 
 function parseFact(text: string, before: Paths | undefined): Paths {
   if (FACTS.some((fact) => text.startsWith(`${fact}=`))) return parsePath(text, before);
-  throw new InvalidArgumentError(`It must be one of ${FACTS.join(", ")}, then = and a path.`);
+  throw new InvalidArgumentError(
+    `It must look like field=path, and the field must be one of ${FACTS.join(", ")}.`,
+  );
 }
 
 function parseList(text: string, before: string | readonly string[] = []): readonly string[] {

@@ -25,17 +25,29 @@ interface IncidentOptions {
 export function addIncidentCommands(program: Command, run: Runner): void {
   const incident = program
     .command("incident")
-    .description("whether an incident is running; tighten the deployment, or break the glass")
+    .description(
+      "show whether incident mode is on; its subcommands restrict caching or logins, or revoke all sessions",
+    )
     .action(async () => {
       await run(printIncident);
     });
   incident
     .command("set")
-    .description("start an incident, or replace the one that is running")
-    .requiredOption("--lasts <duration>", "how long: 30m, 2h; at most 7d", durationArgument)
-    .option("--max-staleness <duration>", "a smaller staleness bound: 1s", durationArgument)
-    .option("--stop-caching", "every validation asks the authority")
-    .option("--stop-creating", "no session is created")
+    .description(
+      "turn on incident mode for all authority instances, replacing any current incident settings",
+    )
+    .requiredOption(
+      "--lasts <duration>",
+      "time until incident mode ends automatically, such as 30m or 2h; at most 7d (required)",
+      durationArgument,
+    )
+    .option(
+      "--max-staleness <duration>",
+      "lower the longest time for which a cache may accept a revoked session, for example to 1s",
+      durationArgument,
+    )
+    .option("--stop-caching", "turn off SDK caches, so that every validation calls the authority")
+    .option("--stop-creating", "reject requests to create sessions, which blocks new logins")
     .action(async (options: IncidentOptions) => {
       requireMeasure(options);
       await run(async (operator) => {
@@ -44,7 +56,7 @@ export function addIncidentCommands(program: Command, run: Runner): void {
     });
   incident
     .command("end")
-    .description("end the incident now")
+    .description("turn off incident mode now")
     .action(async () => {
       await run(async (operator) => {
         await setIncident(operator, { lasts: 0 });
@@ -58,8 +70,8 @@ function requireMeasure({ maxStaleness, stopCaching, stopCreating }: IncidentOpt
   if (maxStaleness === undefined && stopCaching !== true && stopCreating !== true) {
     throw new CommandError(
       EXIT.usage,
-      "Cannot start an incident without a measure: give --max-staleness, --stop-caching or " +
-        "--stop-creating; incident end ends one",
+      "Incident mode needs at least one of --max-staleness, --stop-caching and --stop-creating. " +
+        'To turn it off, run "coatcheck incident end".',
     );
   }
 }
@@ -68,8 +80,8 @@ function addRevokeAll(incident: Command, run: Runner): void {
   withCause(
     incident
       .command("revoke-all")
-      .description("end every session of every tenant")
-      .requiredOption("--confirm <words>", 'must say "revoke all sessions"'),
+      .description("revoke every session of every tenant, which logs out all users")
+      .requiredOption("--confirm <phrase>", 'must be exactly "revoke all sessions" (required)'),
   ).action(async (options: Parameters<typeof causeFields>[0] & { readonly confirm: string }) => {
     await run(async ({ connection, print }) => {
       const { reason, reasonAdmin, reasonUser, requestId, propagation } = causeFields(options);

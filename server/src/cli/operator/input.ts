@@ -26,7 +26,10 @@ export function readInput(path: string | typeof STDIN, name: string, bytesMax: n
     throw new CommandError(EXIT.usage, `Cannot read ${name} (${code})`);
   }
   if (length > bytesMax) {
-    throw new CommandError(EXIT.usage, `Cannot read ${name}: it is larger than ${bytesMax} bytes`);
+    throw new CommandError(
+      EXIT.usage,
+      `Cannot read ${name}: it is larger than the limit of ${bytesMax} bytes`,
+    );
   }
   return decodeText(bytes.subarray(0, length));
 }
@@ -54,10 +57,16 @@ export async function* standardInputLines(): AsyncGenerator<string, void> {
 
 /** Asks the operator to type the number of sessions to revoke. Ends the command on any other reply. */
 export async function confirmCount(sessions: string, count: bigint): Promise<void> {
-  process.stderr.write(`This ends ${sessions}. Type ${count} to go on: `);
+  process.stderr.write(`This will revoke ${sessions}. Type ${count} to confirm: `);
   for await (const answer of standardInputLines()) {
     if (answer.trim() === String(count)) return;
-    throw new CommandError(EXIT.failed, "That is not the number: no session was ended");
+    throw new CommandError(
+      EXIT.failed,
+      `Cancelled, because you did not type ${count}. No session was revoked.`,
+    );
   }
-  throw new CommandError(EXIT.failed, "No answer: no session was ended. In a script, give --yes");
+  throw new CommandError(
+    EXIT.failed,
+    "Cancelled, because standard input ended without a confirmation. No session was revoked. In a script, pass --yes.",
+  );
 }

@@ -36,6 +36,8 @@ export function listenArgument(text: string): ListenAddress {
     return parseMetricsListen("the address", text);
   } catch (error) {
     if (!(error instanceof EnvironmentError)) throw error;
-    throw new InvalidArgumentError(error.message);
+    throw new InvalidArgumentError(
+      "It must be a port up to 65535, or host:port such as 127.0.0.1:9464 or [::1]:9464.",
+    );
   }
 }

@@ -73,40 +73,68 @@ const BATCH_MAX = 256;
 
 const CREATED_BEFORE = [
   "--created-before <instant>",
-  "only older ones: 2026-01-31T12:00:00Z, or 2h ago",
+  "include only sessions created before this time, such as 2026-01-31T12:00:00Z, or 2h for two hours ago",
   parseCreatedBefore,
 ] as const;
 
-/** Adds `find`, `revoke-listed` and `revoke-tenant` to the commands of sessions. */
+const YES = ["--yes", "skip the prompt that asks you to type the number of sessions"] as const;
+
+/** Adds `sessions find`, `sessions revoke-listed` and `sessions revoke-tenant`. */
 export function addManySessionCommands(sessions: Command, run: Runner): void {
+  addFind(sessions, run);
+  addBulkRevocations(sessions, run);
+}
+
+function addFind(sessions: Command, run: Runner): void {
   sessions
     .command("find")
-    .description("sessions by what is known of them; looks at every one there is")
-    .option("--tenant <tenant>", "only of this tenant", parseName, "")
-    .option("--client <client-id>", "only of this client", parseName, "")
-    .option("--device <device-id>", "only on this device", parseName, "")
-    .option("--address <ip>", "only on a device with this address", parseName, "")
-    .option("--origin <origin>", "only created by this service and instance", parseName, "")
+    .description("search for sessions that match all given filters; scans every stored session")
+    .option("--tenant <tenant>", "include only sessions of this tenant", parseName, "")
+    .option("--client <client-id>", "include only sessions with this client id", parseName, "")
+    .option("--device <device-id>", "include only sessions with this device id", parseName, "")
+    .option(
+      "--address <ip>",
+      "include only sessions whose device has this IP address",
+      parseName,
+      "",
+    )
+    .option(
+      "--origin <origin>",
+      "include only sessions with this origin, the label of the service or import that created them",
+      parseName,
+      "",
+    )
     .addOption(
       inAnySpelling(
-        new Option("--state <state>", "only in this state").choices(STATES).default("active"),
+        new Option("--state <state>", "include only sessions in this state")
+          .choices(STATES)
+          .default("active"),
       ),
     )
     .option(...CREATED_BEFORE)
     .addHelpText("after", INSTANT_HELP)
-    .option("--limit <count>", "at most so many", parseCount, 1000)
-    .option("--ids", "print the ids alone, for revoke-listed")
+    .option("--limit <count>", "stop searching after about this many matches", parseCount, 1000)
+    .option("--ids", "print only the session ids, one per line, as input for revoke-listed")
     .action(async (options: FindOptions) => {
       await run(async (operator) => {
         await find(operator, options);
       });
     });
+}
+
+function addBulkRevocations(sessions: Command, run: Runner): void {
   withCause(
     sessions
-      .command("revoke-listed <file>")
-      .description("end the sessions whose ids a file has, one on a line; - is standard input")
-      .option("--tenant <tenant>", "only those of this tenant", parseName, "")
-      .option("--yes", "do not ask the number back"),
+      .command("revoke-listed")
+      .description("revoke the sessions whose ids are listed in a file")
+      .argument("<file>", 'file with one session id per line, or "-" for standard input')
+      .option(
+        "--tenant <tenant>",
+        "revoke only sessions of this tenant; other ids count as not found",
+        parseName,
+        "",
+      )
+      .option(...YES),
   ).action(async (file: string, options: ListedOptions) => {
     await run(async (operator) => {
       await revokeListed(operator, file, options);
@@ -114,13 +142,14 @@ export function addManySessionCommands(sessions: Command, run: Runner): void {
   });
   withCause(
     sessions
-      .command("revoke-tenant <tenant>")
-      .description("end all sessions of a tenant")
-      .option("--client <client-id>", "only those of this client", parseName, "")
+      .command("revoke-tenant")
+      .description("revoke all sessions of a tenant")
+      .argument("<tenant>", "id of the tenant")
+      .option("--client <client-id>", "revoke only sessions with this client id", parseName, "")
       .option(...CREATED_BEFORE)
       .addHelpText("after", INSTANT_HELP)
-      .option("--dry-run", "only count them")
-      .option("--yes", "do not ask the number back"),
+      .option("--dry-run", "count the matching sessions without revoking them")
+      .option(...YES),
   ).action(async (tenantId: string, options: TenantOptions) => {
     await run(async (operator) => {
       await revokeTenant(operator, tenantId, options);
@@ -132,13 +161,27 @@ export function addManySessionCommands(sessions: Command, run: Runner): void {
 export function addReencryptCommand(sessions: Command, run: Runner): void {
   sessions
     .command("reencrypt")
-    .description("write stored attributes anew under the present key; can be repeated")
-    .option("--to <key-id>", "the write_key of the configuration", parseName)
-    .option("--decrypt", "write them in plain: the configuration has no write_key")
-    .option("--resume <place>", "go on where an earlier run said that it was", parseName, "")
+    .description(
+      "re-encrypt stored session attributes with the current write key; safe to run again",
+    )
+    .option(
+      "--to <key-id>",
+      "id of the key to encrypt with; must equal write_key in the authority's configuration",
+      parseName,
+    )
+    .option(
+      "--decrypt",
+      "store the attributes unencrypted; the authority's configuration must have no write_key",
+    )
+    .option(
+      "--resume <place>",
+      "continue an interrupted run from the last --resume value that it printed",
+      parseName,
+      "",
+    )
     .action(async (options: ReencryptOptions) => {
       if ((options.to === undefined) === (options.decrypt === undefined)) {
-        throw new CommandError(EXIT.usage, "Give one of --to and --decrypt");
+        throw new CommandError(EXIT.usage, "Pass either --to <key-id> or --decrypt, but not both.");
       }
       await run(async (operator) => {
         await reencrypt(operator, options);
@@ -164,8 +207,10 @@ async function reencrypt(
       pageToken = page.nextPageToken;
       // These lines stay on the screen, so that the cursor is known even after SIGKILL.
       if (pageToken !== "" && pages % PAGES_A_LINE === 0) {
-        const left = `${page.partitionsLeft} of 16 parts left`;
-        process.stderr.write(`${total.rewritten} rewritten, ${left}: --resume ${pageToken}\n`);
+        const left = `${page.partitionsLeft} of 16 partitions left`;
+        process.stderr.write(
+          `${total.rewritten} sessions rewritten, ${left}; if interrupted, continue with --resume ${pageToken}\n`,
+        );
       }
       pages += 1;
       return pageToken !== "";
@@ -177,7 +222,12 @@ async function reencrypt(
       `To finish, run the command again${pageToken === "" ? "." : ` with --resume ${pageToken}`}`,
   });
   if (total.unreadable + total.contended > 0) {
-    throw new CommandError(EXIT.failed, "Not all were rewritten: keep every key, and run it again");
+    throw new CommandError(
+      EXIT.failed,
+      `Some sessions were not rewritten: ${total.unreadable} could not be decrypted with the authority's keys, ` +
+        `and ${total.contended} were being updated concurrently. Do not remove any key yet. ` +
+        "Add any missing key to the configuration, and run the command again.",
+    );
   }
 }
 
@@ -201,7 +251,9 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
     const page = await call(connection, search, request);
     for (const session of page.sessions) found.set(session.sessionId, session);
     pageToken = page.nextPageToken;
-    showProgress(`${found.size} found, ${page.partitionsLeft} of 16 parts to search`);
+    showProgress(
+      `${found.size} sessions found, ${page.partitionsLeft} of 16 partitions left to search`,
+    );
   } while (pageToken !== "" && found.size < options.limit);
   showProgress("");
   if (options.ids === true) {
@@ -210,7 +262,9 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
     print.list(columnsOf(options), [...found.values()].map(viewSession));
   }
   if (pageToken !== "") {
-    process.stderr.write(`There may be more: a larger --limit than ${options.limit} shows them\n`);
+    process.stderr.write(
+      `The search stopped at --limit ${options.limit}, and more sessions may match. Raise the limit to see them.\n`,
+    );
   }
 }
 
@@ -250,7 +304,10 @@ async function revokeTenant(
       return;
     }
     const about = sampled ? "about " : "";
-    await confirmCount(`${about}${matchedEstimate} sessions of ${tenantId}`, matchedEstimate);
+    await confirmCount(
+      `${about}${matchedEstimate} sessions of tenant ${tenantId}`,
+      matchedEstimate,
+    );
   }
   const reply = await call(connection, revoke, request);
   print.one({
@@ -267,7 +324,10 @@ async function revokeListed(
   options: ListedOptions,
 ): Promise<void> {
   if (file === "-" && options.yes !== true) {
-    throw new CommandError(EXIT.usage, "Cannot ask: standard input has the ids. Give --yes");
+    throw new CommandError(
+      EXIT.usage,
+      "Cannot ask for confirmation while reading session ids from standard input. Pass --yes, or put the ids in a file.",
+    );
   }
   const sessionIds = readSessionIds(file);
   if (options.yes !== true)
@@ -289,7 +349,7 @@ async function revokeListed(
       total.not_found += reply.notFound;
       reach = viewReach(reply);
       done += batch.length;
-      showProgress(`${done} of ${sessionIds.length}`);
+      showProgress(`${done} of ${sessionIds.length} session ids processed`);
       return done < sessionIds.length;
     },
     report: () => {
@@ -297,7 +357,7 @@ async function revokeListed(
       print.one({ ...total, ...(remaining > 0 && { remaining }), ...reach });
     },
     howToFinish: () =>
-      `${done} of ${sessionIds.length} ids are done. It is safe to run the command again.`,
+      `${done} of ${sessionIds.length} session ids were processed. It is safe to run the command again.`,
   });
 }
 

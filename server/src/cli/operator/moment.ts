@@ -2,12 +2,15 @@ import { InvalidArgumentError } from "commander";
 
 import { parseDuration } from "../../base/duration.js";
 import { InstantError, parseInstant } from "../../base/instant.js";
+import { paragraphs } from "./help.js";
 
 /** The help for the commands that take an instant. */
-export const INSTANT_HELP =
-  "\nAn <instant> is a date such as 2026-01-31T12:00:00Z, or a time ago such as 2h. Without a " +
-  "time zone,\n2026-01-31 is midnight UTC, and every other form, such as 2026-01-31 00:00, is " +
-  "local time.\nThe command prints the instant that it understood on standard error.";
+export const INSTANT_HELP = paragraphs(
+  "An <instant> is a date such as 2026-01-31T12:00:00Z, or a duration such as 2h, which means " +
+    "that long ago. Without a time zone, 2026-01-31 is midnight UTC, and every other form, such " +
+    "as 2026-01-31 00:00, is local time. The command prints a date in UTC on standard error, so " +
+    "that you can check how it was interpreted.",
+);
 
 /** The last instant of the year 9999, which is the limit of a protobuf Timestamp. */
 const LATEST_MS = 253_402_300_799_999;
@@ -23,7 +26,9 @@ export function parseMoment(text: string): { readonly agoMs: number } | { readon
     return { atMs };
   } catch (error) {
     if (!(error instanceof InstantError)) throw error;
-    throw new InvalidArgumentError(`${error.message} A time ago, such as 5m or 2h, also works.`);
+    throw new InvalidArgumentError(
+      `${error.message} You can also pass a duration, such as 5m for five minutes ago.`,
+    );
   }
 }
 

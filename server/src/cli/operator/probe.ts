@@ -38,29 +38,40 @@ export function addProbeCommand(program: Command, settings: () => ProbeSettings)
   program
     .command("probe")
     .description(
-      "measure how long revoked sessions are accepted from memory; fails above the bound",
+      "measure how long SDK caches keep accepting a revoked session, and fail if that exceeds the staleness bound",
     )
-    .option("--tenant <tenant>", "whose sessions it creates and revokes", PROBE)
-    .option("--subject <name>", "the beginning of their subjects; each probe needs its own", PROBE)
-    .option("--policy <policy>", "the policy of these sessions", "default")
+    .option("--tenant <tenant>", "tenant in which to create and revoke test sessions", PROBE)
+    .option(
+      "--subject <name>",
+      "prefix for the subjects of test sessions; concurrent probes need different prefixes",
+      PROBE,
+    )
+    .option("--policy <policy>", "policy for test sessions", "default")
     .option(
       "--instances <count>",
-      "processes that hold a session in memory",
+      `number of SDK processes that cache each test session; at most ${INSTANCES_MAX}`,
       countUpTo(INSTANCES_MAX),
       3,
     )
     .addOption(
-      new Option("--interval <duration>", "from one revocation to the next")
+      new Option(
+        "--interval <duration>",
+        "time between rounds; each round creates and revokes one session",
+      )
         .argParser(intervalArgument)
         .default(10_000, "10s"),
     )
-    .option("--rounds <count>", "end after so many revocations", countUpTo(Infinity))
-    .option("--duration <duration>", "end after this time", durationArgument)
-    .option("--max-staleness <duration>", "the bound, if not the authority's", durationArgument)
-    .option("--keep-going", "go on after a revocation above the bound")
+    .option("--rounds <count>", "stop after this many rounds", countUpTo(Infinity))
+    .option("--duration <duration>", "stop after this time, such as 10m", durationArgument)
+    .option(
+      "--max-staleness <duration>",
+      "staleness bound to check against, instead of the authority's current bound",
+      durationArgument,
+    )
+    .option("--keep-going", "continue after a round that exceeds the staleness bound")
     .option(
       "--metrics <address>",
-      "serve metrics for Prometheus: a port, or host:port",
+      "port or host:port for Prometheus metrics; off by default",
       listenArgument,
     )
     .action(async (options: ProbeOptions) => {
@@ -92,14 +103,18 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
   };
   try {
     const results = await untilStopped(async (stop) => await runProbe(run, stop));
+    const rounds = results.within + results.exceeded + results.unknown;
     if (results.exceeded > 0) {
       throw new CommandError(
         EXIT.failed,
-        "A revoked session was accepted for longer than the bound",
+        `A cache accepted a revoked session for longer than the staleness bound in ${results.exceeded} of ${rounds} rounds.`,
       );
     }
     if (results.within === 0) {
-      throw new CommandError(EXIT.unavailable, "Cannot tell: no round could be measured");
+      throw new CommandError(
+        EXIT.unavailable,
+        "No round could be measured, so the staleness bound was not verified.",
+      );
     }
   } catch (error) {
     if (!isWrongOption(error)) throw error;
@@ -111,8 +126,8 @@ function countUpTo(most: number): (text: string) => number {
   return (text) => {
     const count = /^\d{1,9}$/.test(text) ? Number(text) : NaN;
     if (count >= 1 && count <= most) return count;
-    const upTo = most === Infinity ? "on" : `to ${most}`;
-    throw new InvalidArgumentError(`It must be a whole number from 1 ${upTo}.`);
+    const range = most === Infinity ? "of at least 1" : `from 1 to ${most}`;
+    throw new InvalidArgumentError(`It must be a whole number ${range}.`);
   };
 }
 

@@ -12,6 +12,7 @@ import { connect, type ConnectionOptions } from "./connection.js";
 import { addDoctorCommand } from "./doctor.js";
 import { addEdgeCommand } from "./edge.js";
 import { CommandError, EXIT, type ExitCode } from "./exit.js";
+import { HELP_FORMAT, paragraphs } from "./help.js";
 import { addImportCommand } from "./import.js";
 import { addIncidentCommands } from "./incident.js";
 import { addManySessionCommands, addReencryptCommand } from "./many-sessions.js";
@@ -35,7 +36,20 @@ interface GlobalOptions extends Omit<ConnectionOptions, "target"> {
 
 const DEFAULT_TARGETS: readonly string[] = [DEFAULT_ADDRESS];
 
-const EXIT_CODES = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 unavailable.";
+const SERVICE_KEY_HELP =
+  "To authenticate with a service key, set COATCHECK_SERVICE_KEY_FILE to the path of a file " +
+  "that contains the key, or set COATCHECK_SERVICE_KEY to the key itself.";
+
+const CONNECTION_HELP =
+  "The variables COATCHECK_TARGET, COATCHECK_CA, COATCHECK_CERT and COATCHECK_CERT_KEY configure " +
+  'the connection to the authority. Run "coatcheck --help" for the matching options.';
+
+const EXIT_CODES =
+  "Exit codes: 0 success, 1 failure, 2 invalid argument or setting, 3 the authority or Redis is " +
+  "unreachable, 4 serve found an unsafely configured Redis.";
+
+/** The commands that do not connect to an authority. */
+const LOCAL_COMMANDS = new Set(["serve", "doctor", "config", "archive"]);
 
 /** Runs one command line and returns its exit code. A failure is a sentence on stderr. */
 export async function runOperator(args: readonly string[]): Promise<ExitCode> {
@@ -59,15 +73,15 @@ function writeError(text: string): void {
   process.stderr.write(redact(text).split("\n").map(printable).join("\n"));
 }
 
-/** Makes the command line with all its commands. */
-export function createProgram(): Command {
-  const program = new Command("coatcheck")
-    .description("Operates a Coatcheck session authority")
+/** Creates the top-level command with the global options. */
+function createRoot(): Command {
+  return new Command("coatcheck")
+    .description("Run and administer a Coatcheck session authority")
     .version(SERVER_VERSION)
     .addOption(
       new Option(
         "--target <address>",
-        "gRPC address of the authority; if repeated, probe uses all and other commands the last",
+        "gRPC address of the authority; if you repeat this option, probe uses every address and other commands use the last",
       )
         .env("COATCHECK_TARGET")
         .default(DEFAULT_TARGETS, DEFAULT_ADDRESS)
@@ -75,20 +89,31 @@ export function createProgram(): Command {
           before === DEFAULT_TARGETS ? [target.trim()] : [...before, target.trim()],
         ),
     )
-    .addOption(new Option("--ca <file>", "who signed its certificate").env("COATCHECK_CA"))
-    .addOption(new Option("--cert <file>", "our certificate").env("COATCHECK_CERT"))
-    .addOption(new Option("--key <file>", "the key of it").env("COATCHECK_CERT_KEY"))
-    .option("--tls", "TLS with the authorities that the system trusts")
-    .option("--plaintext", "no TLS, also to other machines")
-    .option("--json", "print JSON")
-    .addHelpText(
-      "after",
-      "\nA service key is read from COATCHECK_SERVICE_KEY or the file that " +
-        `COATCHECK_SERVICE_KEY_FILE names.\n${EXIT_CODES}`,
+    .addOption(
+      new Option(
+        "--ca <file>",
+        "CA certificates (PEM) for verifying the authority; turns on TLS",
+      ).env("COATCHECK_CA"),
     )
+    .addOption(
+      new Option("--cert <file>", "client certificate (PEM) for mutual TLS; requires --key").env(
+        "COATCHECK_CERT",
+      ),
+    )
+    .addOption(new Option("--key <file>", "private key for --cert").env("COATCHECK_CERT_KEY"))
+    .option("--tls", "connect with TLS, and trust the default root CAs unless --ca is set")
+    .option("--plaintext", "allow a connection without TLS to a non-loopback address")
+    .option("--json", "print results as JSON instead of tables")
+    .addHelpText("after", paragraphs(SERVICE_KEY_HELP, EXIT_CODES))
+    .configureHelp(HELP_FORMAT)
     .exitOverride()
     .configureOutput({ outputError: writeError })
-    .showHelpAfterError("(--help says more)");
+    .showHelpAfterError("(add --help for usage)");
+}
+
+/** Creates the `coatcheck` command with all its subcommands. */
+export function createProgram(): Command {
+  const program = createRoot();
   function authority(): ConnectionOptions {
     const { target: targets, ...options } = program.opts<GlobalOptions>();
     return { ...options, target: targets.at(-1) ?? DEFAULT_ADDRESS };
@@ -121,5 +146,9 @@ export function createProgram(): Command {
   });
   addConfigurationCommands(program, printer);
   addArchiveCommands(program);
+  for (const command of program.commands) {
+    if (LOCAL_COMMANDS.has(command.name())) continue;
+    command.addHelpText("afterAll", paragraphs(`${CONNECTION_HELP} ${SERVICE_KEY_HELP}`));
+  }
   return program;
 }

@@ -1,10 +1,21 @@
 import type { Command } from "commander";
 
+import { type VariableName, VARIABLES } from "../../configuration/environment/variables.js";
+import { paragraphs, variableList } from "./help.js";
+
 /** Adds `serve`: the authority itself, as `npm start` runs it. It ends the process. */
 export function addServeCommand(program: Command): void {
   program
     .command("serve")
-    .description("run the authority in this process; the environment configures it")
+    .description("run an authority instance, configured by environment variables")
+    .addHelpText("after", variableList(Object.keys(VARIABLES) as VariableName[]))
+    .addHelpText(
+      "after",
+      paragraphs(
+        "The standard OpenTelemetry variables, such as OTEL_EXPORTER_OTLP_ENDPOINT, configure " +
+          "the export of traces and metrics.",
+      ),
+    )
     .action(async () => {
       await import("../../main.js");
       // The authority serves until a signal ends the process.

@@ -36,6 +36,10 @@ interface SubjectOptions extends CauseOptions {
 const COLUMNS = ["session_id", "created_at", "last_seen_at", "client_id", "device"];
 const PAGE_SIZE = 500;
 
+const TENANT = ["<tenant>", "id of the tenant"] as const;
+const SUBJECT = ["<subject>", "id of the user that the sessions belong to"] as const;
+const SESSION_ID = ["<session-id>", "id of the session (not its token)"] as const;
+
 /** The values of `--until`. */
 const STAGES = ["committed", "replicated", "everywhere"];
 
@@ -46,11 +50,15 @@ const REASONS = Object.entries(RevocationReason).flatMap(([name, number]) =>
 
 /** Adds `sessions list|get|revoke|revoke-subject`, and returns `sessions`. */
 export function addSessionCommands(program: Command, run: Runner): Command {
-  const sessions = program.command("sessions").description("look at sessions and end them");
+  const sessions = program
+    .command("sessions")
+    .description("list, search, revoke and re-encrypt sessions");
   sessions
-    .command("list <tenant> <subject>")
-    .description("the live sessions of a subject, oldest first")
-    .option("--device <device-id>", "only those on this device", "")
+    .command("list")
+    .description("list the active sessions of a subject (user), oldest first")
+    .argument(...TENANT)
+    .argument(...SUBJECT)
+    .option("--device <device-id>", "list only sessions with this device id", "")
     .action(async (tenantId: string, subject: string, { device }: { readonly device: string }) => {
       await run(async ({ connection, print }) => {
         const found: Row[] = [];
@@ -66,8 +74,9 @@ export function addSessionCommands(program: Command, run: Runner): Command {
       });
     });
   sessions
-    .command("get <session-id>")
-    .description("one session, live or ended")
+    .command("get")
+    .description("show the details of one session, even if it has ended")
+    .argument(...SESSION_ID)
     .action(async (sessionId: string) => {
       await run(async ({ connection, print }) => {
         const get = connection.sessions.getSession.bind(connection.sessions);
@@ -90,40 +99,47 @@ export function addSessionCommands(program: Command, run: Runner): Command {
 }
 
 function addRevoke(sessions: Command, run: Runner): void {
-  withCause(sessions.command("revoke <session-id>").description("end one session")).action(
-    async (given: string, options: CauseOptions) => {
-      const sessionId = given.trim();
-      await run(async ({ connection, print }) => {
-        const revoke = connection.sessions.revokeSession.bind(connection.sessions);
-        const request = RevokeSessionRequest.create({
-          target: { $case: "sessionId", value: sessionId },
-          ...causeFields(options),
-        });
-        const reply = await call(connection, revoke, request);
-        if (!reply.found) {
-          throw new CommandError(EXIT.failed, `There is no session ${sessionId}`);
-        }
-        print.one({
-          session_id: sessionId,
-          ...(reply.recoveredSessionId === ""
-            ? {}
-            : { recovered_session_id: reply.recoveredSessionId }),
-          already_revoked: reply.alreadyRevoked,
-          revision: revisionText(reply.revision),
-          ...viewReach(reply),
-        });
+  withCause(
+    sessions
+      .command("revoke")
+      .description("revoke one session")
+      .argument(...SESSION_ID),
+  ).action(async (given: string, options: CauseOptions) => {
+    const sessionId = given.trim();
+    await run(async ({ connection, print }) => {
+      const revoke = connection.sessions.revokeSession.bind(connection.sessions);
+      const request = RevokeSessionRequest.create({
+        target: { $case: "sessionId", value: sessionId },
+        ...causeFields(options),
       });
-    },
-  );
+      const reply = await call(connection, revoke, request);
+      if (!reply.found) {
+        throw new CommandError(EXIT.failed, `Session ${sessionId} was not found.`);
+      }
+      print.one({
+        session_id: sessionId,
+        ...(reply.recoveredSessionId === ""
+          ? {}
+          : { recovered_session_id: reply.recoveredSessionId }),
+        already_revoked: reply.alreadyRevoked,
+        revision: revisionText(reply.revision),
+        ...viewReach(reply),
+      });
+    });
+  });
 }
 
 function addRevokeSubject(sessions: Command, run: Runner): void {
   withCause(
     sessions
-      .command("revoke-subject <tenant> <subject>")
-      .description("end all sessions of a subject")
-      .addOption(new Option("--except <session-id>", "spare this one").conflicts("device"))
-      .option("--device <device-id>", "only those on this device"),
+      .command("revoke-subject")
+      .description("revoke all sessions of a subject, which logs that user out everywhere")
+      .argument(...TENANT)
+      .argument(...SUBJECT)
+      .addOption(
+        new Option("--except <session-id>", "do not revoke this session").conflicts("device"),
+      )
+      .option("--device <device-id>", "revoke only sessions with this device id"),
   ).action(async (tenantId: string, subject: string, options: SubjectOptions) => {
     await run(async ({ connection, print }) => {
       const revoke = connection.sessions.revokeSubjectSessions.bind(connection.sessions);
@@ -151,19 +167,22 @@ function scopeOf({ except, device }: SubjectOptions): RevokeSubjectSessionsReque
 
 /** Adds the options that state the cause of a revocation. */
 export function withCause(command: Command): Command {
-  const reason = new Option("--reason <reason>", "why").choices(REASONS).default("admin");
+  const reason = new Option("--reason <reason>", "reason to record for the revocation")
+    .choices(REASONS)
+    .default("admin");
   const until = new Option(
     "--until <stage>",
-    "how far it has to go before the command ends, if it can",
+    "wait until the revocation is stored (committed), is on every online Redis replica " +
+      "(replicated), or is in effect in every cache (everywhere); the output shows the stage reached",
   )
     .choices(STAGES)
     .default("committed");
   return command
     .addOption(inAnySpelling(reason))
     .addOption(inAnySpelling(until))
-    .option("--note <sentence>", "for the audit trail", "")
-    .option("--message <sentence>", "for the user", "")
-    .option("--request-id <id>", "repeat an earlier attempt with its id");
+    .option("--note <text>", "explanation to record in the audit trail", "")
+    .option("--message <text>", "explanation that services can show to the logged-out user", "")
+    .option("--request-id <id>", "idempotency key; pass the same id when you retry the command");
 }
 
 /** Accepts an option's choices as the contract and the SDK spell them: `USER_LOGOUT`, `user-logout`. */

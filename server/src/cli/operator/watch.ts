@@ -39,9 +39,9 @@ const FINAL: ReadonlySet<status> = new Set([
 export function addWatchCommand(program: Command, run: Runner): void {
   program
     .command("watch")
-    .description("print revocations and changes as they happen, until interrupted")
-    .option("--tenant <tenant>", "only of this tenant; may be repeated", collect, [])
-    .option("--limit <count>", "end after so many events")
+    .description("print revocations and session changes as they happen, until interrupted")
+    .option("--tenant <tenant>", "print only events for this tenant; repeatable", collect, [])
+    .option("--limit <count>", "exit after this many events")
     .action(async (options: WatchOptions) => {
       await run(async (operator) => {
         await watch(operator, options);
@@ -58,7 +58,10 @@ export function addWatchCommand(program: Command, run: Runner): void {
 async function watch(operator: Operator, options: WatchOptions): Promise<void> {
   const limit = options.limit === undefined ? Infinity : Number(options.limit);
   if (!(limit >= 1)) {
-    throw new CommandError(EXIT.usage, "Cannot use --limit: it must be a number from 1 on");
+    throw new CommandError(
+      EXIT.usage,
+      `--limit must be a number of at least 1, but it is "${String(options.limit).slice(0, 64)}".`,
+    );
   }
   const feed = new Feed(operator.print, limit);
   const instanceId = randomBase62(22);
@@ -76,7 +79,7 @@ async function watch(operator: Operator, options: WatchOptions): Promise<void> {
     if (end === "enough") {
       return;
     }
-    const failure = toCommandError(end);
+    const failure = toCommandError(end, operator.connection.target);
     if (!feed.mayGoOn(end.code)) {
       throw failure;
     }
@@ -127,7 +130,10 @@ class Feed {
     if (isPositionRefused) {
       this.#position.clear();
       this.deploymentId = "";
-      this.#print.line({ kind: "reset" }, "reset: the authority has other data than before");
+      this.#print.line(
+        { kind: "reset" },
+        "reset: the authority rejected the last log position, so its data has probably been replaced; events may have been missed",
+      );
     }
     return this.#state !== "new" && (isPositionRefused || !FINAL.has(code));
   }
@@ -146,7 +152,7 @@ class Feed {
       case "opened":
         this.deploymentId = body.value.deploymentId;
         this.#reach(body.value.position);
-        if (this.#state === "new") this.#print.note("watching; Ctrl-C ends it");
+        if (this.#state === "new") this.#print.note("watching for events; press Ctrl-C to stop");
         if (this.#state === "lost") this.#print.line({ kind: "connected" }, "connected again");
         this.#state = "open";
         break;
@@ -159,7 +165,10 @@ class Feed {
         break;
       case "reset":
         this.#reach(body.value.at);
-        this.#print.line({ kind: "reset" }, "reset: events in between are not known");
+        this.#print.line(
+          { kind: "reset" },
+          "reset: the authority cannot resume from the last log position; events may have been missed",
+        );
         break;
       case "goaway":
       case undefined:

@@ -20,7 +20,7 @@ export interface Unknown {
 /** The time an instance has to answer beyond what it was asked to wait: it may have to start first. */
 const ANSWER_MS = 60_000;
 
-const ENDED: Unknown = { why: "its process has ended" };
+const ENDED: Unknown = { why: "the probe's SDK process exited" };
 
 /**
  * An instance of the SDK, in a process of its own. The process starts with the first request, and
@@ -84,7 +84,7 @@ export class InstanceProcess {
       return ENDED;
     } catch {
       this.#end();
-      return { why: "its process does not answer" };
+      return { why: "the probe's SDK process did not respond in time" };
     }
   }
 

@@ -65,10 +65,12 @@ class Instance {
   }
 
   #explain(answer: Validation): string {
-    if (answer.kind === "invalid") return `the session is ${answer.outcome}`;
-    if (answer.kind === "valid") return "the authority lets nothing be kept in memory";
+    if (answer.kind === "invalid")
+      return `the test session was already invalid (${answer.outcome})`;
+    if (answer.kind === "valid")
+      return "the session was not cached; the authority may have turned caching off";
     const cause = this.#service.status().lastFailure?.cause;
-    return `the authority cannot be asked: ${cause ?? "unavailable"}`;
+    return `cannot validate the session: ${cause ?? "unavailable"}`;
   }
 
   /**
@@ -106,7 +108,10 @@ function main(): void {
       .then((answer): AnswerMessage => ({ id, answer }))
       .catch((error: unknown): AnswerMessage => ({
         id,
-        why: error instanceof Error ? error.message : "it failed",
+        why:
+          error instanceof Error
+            ? error.message
+            : "the probe's SDK process failed with an unknown error",
       }))
       .then((answer) => process.send?.(answer))
       .catch((error: unknown) => {

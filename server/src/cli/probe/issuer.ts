@@ -63,7 +63,8 @@ export class Issuer {
         });
         const answeredAtMs = machineNowMs();
         if ("why" in revoked) return revoked;
-        if (revoked.alreadyRevoked) return { why: "somebody else had ended the session" };
+        if (revoked.alreadyRevoked)
+          return { why: "another caller had already revoked the test session" };
         return { sentAtMs, answeredAtMs };
       },
     };
@@ -80,7 +81,7 @@ export class Issuer {
     this.#left.clear();
     await Promise.all(
       subjects.map((subject) =>
-        this.#call(subject, "end its sessions", () => client.revokeSubject(subject)),
+        this.#call(subject, "revoke leftover test sessions", () => client.revokeSubject(subject)),
       ),
     );
   }

@@ -13,35 +13,37 @@ export const PROBE_INSTRUMENTS = {
     unit: "s",
     labels: [],
     meaning:
-      "Time from the OK of a revocation to its last acceptance from memory, for each instance",
+      "Time from the response to a revoke call until a probe's SDK process last accepted the session from its cache; a lower bound on the revocation delay",
   },
   latency: {
     name: "coatcheck_revocation_latency_seconds",
     kind: "histogram",
     unit: "s",
     labels: [],
-    meaning: "The same from when the revocation was sent: the truth lies between the two",
+    meaning:
+      "Time from sending a revoke call until a probe's SDK process last accepted the session from its cache; an upper bound on the revocation delay",
   },
   rounds: {
     name: "coatcheck_probe_rounds_total",
     kind: "counter",
     unit: "{round}",
     labels: ["result"],
-    meaning: "Rounds: `within` the bound, `exceeded`, or `unknown` where it could not be told",
+    meaning:
+      "Probe rounds by result: `within` the staleness bound, `exceeded` it, or `unknown` if the round could not be measured",
   },
   bound: {
     name: "coatcheck_probe_bound_seconds",
     kind: "gauge",
     unit: "s",
     labels: [],
-    meaning: "The bound that the last round was held to",
+    meaning: "The staleness bound that the latest probe round was checked against",
   },
   lastSuccess: {
     name: "coatcheck_probe_last_success_timestamp_seconds",
     kind: "gauge",
     unit: "s",
     labels: [],
-    meaning: "The time of the last round within the bound, since 1970",
+    meaning: "Unix time of the latest probe round that was within the staleness bound",
   },
 } as const satisfies Readonly<Record<string, Instrument>>;
 

@@ -7,9 +7,9 @@ export type Line = readonly [row: object, text: string];
 
 /** The results as people read them. */
 const WORDS: Readonly<Record<Result, string>> = {
-  within: "within",
-  exceeded: "exceeded",
-  unknown: "cannot tell",
+  within: "within bound",
+  exceeded: "exceeded bound",
+  unknown: "not measured",
 };
 
 /** Describes a round that ended at `at`, by the instance that accepted longest. */
@@ -31,14 +31,14 @@ export function describeRound({ result, boundMs, instances }: Round, at: Date): 
   const known = measured(instances).toSorted((a, b) => b.latencyMs - a.latencyMs);
   const [slowest] = known;
   const reasons = new Set(
-    instances.flatMap((one) => ("why" in one ? [`${one.why}, at ${one.target}`] : [])),
+    instances.flatMap((one) => ("why" in one ? [`${one.why} (target ${one.target})`] : [])),
   );
   const details = [
     ...(slowest === undefined ? [] : [describeSlowest(slowest)]),
-    ...(boundMs === undefined ? [] : [`bound ${boundMs} ms`]),
+    ...(boundMs === undefined ? [] : [`staleness bound ${boundMs} ms`]),
     ...reasons,
   ];
-  return [row, `${row.at}  ${WORDS[result].padEnd(11)}  ${details.join("; ")}`];
+  return [row, `${row.at}  ${WORDS[result].padEnd(14)}  ${details.join("; ")}`];
 }
 
 function describeSlowest({
@@ -48,8 +48,8 @@ function describeSlowest({
   isAccepting,
 }: ReturnType<typeof measured>[number]): string {
   const accepted = isAccepting ? "still accepted" : "last accepted";
-  const times = `${rounded(stalenessMs)} ms after the OK, ${rounded(latencyMs)} ms after sending`;
-  return `${accepted} ${times}, at ${target}`;
+  const times = `${rounded(stalenessMs)} ms after the revoke call returned and ${rounded(latencyMs)} ms after it was sent`;
+  return `the slowest cache ${accepted} the session ${times} (target ${target})`;
 }
 
 /** Sums up the rounds of a run. */
@@ -87,10 +87,10 @@ export class Summary {
       staleness_ms: staleness,
       latency_ms: latency,
     };
-    const counts = `${this.rounds} rounds: ${within} within, ${exceeded} exceeded, ${unknown} cannot tell`;
+    const counts = `${this.rounds} rounds: ${within} within the staleness bound, ${exceeded} exceeded it, ${unknown} not measured`;
     if (staleness === undefined || latency === undefined) return [row, counts];
-    const times = `${inWords(staleness)} ms after the OK; ${inWords(latency)} ms after sending`;
-    return [row, `${counts}; last accepted ${times}`];
+    const times = `${inWords(staleness)} from the revoke response; ${inWords(latency)} from the revoke request`;
+    return [row, `${counts}. Revocation delay in ms: ${times}.`];
   }
 }
 

@@ -59,7 +59,7 @@ export function measure(
   { sentAtMs, answeredAtMs }: Revocation,
 ): Measurement | Unknown {
   if (acceptedAtMs < sentAtMs && memory !== "knows") {
-    return { why: "its memory had let go of the session before the revocation" };
+    return { why: "the cache had stopped serving the session before it was revoked" };
   }
   return {
     stalenessMs: Math.max(0, acceptedAtMs - answeredAtMs),

@@ -43,8 +43,8 @@ function spring(fields: Record<string, string> = {}) {
   });
 }
 
-describe("the mapping of a foreign session", () => {
-  it("copies what is named and nothing else, and ends with the TTL", () => {
+describe("the mapping of a source session", () => {
+  it("copies only the mapped values, and uses the TTL as the absolute expiry", () => {
     expect(
       map('{"userId":123,"name":"Alice","data":{"cart":[1]}}', {
         attribute: { cart: "data.cart", none: "constructor" },
@@ -72,7 +72,7 @@ describe("the mapping of a foreign session", () => {
     });
   });
 
-  it("takes the TTL of connect-redis, and not the cookie that a touch left as it was", () => {
+  it("uses the TTL of a connect-redis key, because a touch does not update the stored cookie", () => {
     const value = '{"cookie":{"expires":"2020-01-01T00:00:00.000Z"},"passport":{"user":"ada"}}';
 
     expect(map(value, { format: "connect-redis", sliding: 60_000 })).toMatchObject({
@@ -81,7 +81,7 @@ describe("the mapping of a foreign session", () => {
     });
   });
 
-  it("leaves out who is not logged in, and who is here already", () => {
+  it("skips anonymous sessions and sessions that match --unless", () => {
     expect(map('{"user_id":null}')).toBe("anonymous");
     expect(map("17", { unless: "moved" })).toBe("anonymous");
     expect(map("{}", { anonymous: true })).toMatchObject({ session: { subject: "" } });
@@ -94,7 +94,7 @@ describe("the mapping of a foreign session", () => {
     expect(() => map(value)).toThrow("is neither");
   });
 
-  it("reads Spring's Java objects, and its own deadline in place of the later TTL", () => {
+  it("reads Spring's Java objects, and prefers Spring's deadline to a later TTL", () => {
     expect(spring()).toMatchObject({
       idleExpiresAt: millisToTimestamp(USED_MS + 1_800_000),
       session: {
@@ -109,7 +109,7 @@ describe("the mapping of a foreign session", () => {
     expect(spring({ maxInactiveInterval: JAVA.never })).toMatchObject({
       session: { lifetime: { notAfter: TTL_ENDS } },
     });
-    expect(() => spring({ "sessionAttr:theme": JAVA.loggedIn })).toThrow("has a Java object");
+    expect(() => spring({ "sessionAttr:theme": JAVA.loggedIn })).toThrow("contains a Java object");
   });
 
   it("reads Spring's JSON", () => {
@@ -128,7 +128,7 @@ describe("the mapping of a foreign session", () => {
   });
 });
 
-describe("a session that the source may not grant", () => {
+describe("a source session whose validity is uncertain", () => {
   const ends = { map: { not_after: "end" } };
 
   it.each([
@@ -143,7 +143,7 @@ describe("a session that the source may not grant", () => {
     ['"0001-01-01T00:00:00Z"', "end is before 1970"],
     ["null", "end has no value"],
     ['""', "end has no value"],
-  ])("is refused if its end is %s", (end, reason) => {
+  ])("is refused if its expiry is %s", (end, reason) => {
     expect(() => map(`{"user_id":1,"end":${end}}`, ends)).toThrow(reason);
   });
 
@@ -162,7 +162,7 @@ describe("a session that the source may not grant", () => {
     ["1577836800000000000", 1_577_836_800n],
     ['"1.5778368E9"', 1_577_836_800n],
     ["0", 0n],
-  ])("keeps its past end of %s", (end, seconds) => {
+  ])("keeps the past expiry %s", (end, seconds) => {
     expect(map(`{"user_id":1,"end":${end}}`, ends)).toMatchObject({
       session: { lifetime: { notAfter: { seconds } } },
     });
@@ -178,8 +178,16 @@ describe("a session that the source may not grant", () => {
     ['{"user_id":1,"org":"m\xfcller"}', { attribute: { org: "org" } }, "org is not valid Unicode"],
     ['{"user_id":1,"org":["m\xf6"]}', { attribute: { org: "org" } }, "org is not valid Unicode"],
     ['{"user_id":1,"by":true}', { map: { actor: "by" } }, "by is neither"],
-    ['{"user_id":1,"by":"root"}', { map: { actor: "by.id" } }, "by.id leads into a value"],
-    ['{"user_id":1,"data":"{\\"moved\\":1}"}', { unless: "data.moved" }, "leads into a value"],
+    [
+      '{"user_id":1,"by":"root"}',
+      { map: { actor: "by.id" } },
+      "the path by.id cannot be checked, because one of its parent values",
+    ],
+    [
+      '{"user_id":1,"data":"{\\"moved\\":1}"}',
+      { unless: "data.moved" },
+      "one of its parent values is not an object",
+    ],
   ])("is refused if it is %s", (latin1, mapping, reason) => {
     expect(() => map(Buffer.from(latin1, "latin1"), mapping)).toThrow(reason);
   });
@@ -188,7 +196,7 @@ describe("a session that the source may not grant", () => {
     expect(() => map(hash({ user_id: name }), { format: "hash" })).toThrow("placeholder");
   });
 
-  it("is imported if the oddities are in values that grant nothing", () => {
+  it("is imported if its malformed values do not affect identity or access", () => {
     const value = '{"user_id":" Ada ","a":{"k":":"},"b":{"k":"\\"k\\":"},"ua":"\xe9","by":null}';
     const mapping = { map: { "device.user_agent": "ua", actor: "by.id" } };
 
@@ -242,7 +250,7 @@ describe("an importer", () => {
     };
   }
 
-  it("keeps to its rate", async () => {
+  it("does not exceed the configured rate", async () => {
     const startedMs = performance.now();
 
     await finish(importerWith([]).importer.take(page));
@@ -251,7 +259,7 @@ describe("an importer", () => {
     expect(performance.now() - startedMs).toBeGreaterThan(190);
   });
 
-  it("sends again what there was no room for, and not what is wrong", async () => {
+  it("retries sessions that hit a limit, but not invalid ones", async () => {
     const { importer, sizes } = importerWith([status.RESOURCE_EXHAUSTED, status.INVALID_ARGUMENT]);
 
     await finish(importer.take(page));
@@ -263,7 +271,7 @@ describe("an importer", () => {
   it.each([
     ["is too deep for the stack", "[".repeat(50_000) + "]".repeat(50_000)],
     ["is too long to copy", JSON.stringify(["a".repeat(50_000)])],
-  ])("goes on after a value that %s", async (_name, cart) => {
+  ])("continues after a value that %s", async (_name, cart) => {
     const { importer } = importerWith([]);
     const hostile = Buffer.from(`{"user_id":1,"cart":${cart}}`);
     const both = [hostile, value].map((bytes) => ({
@@ -280,7 +288,9 @@ describe("an importer", () => {
   it("does not move past a page that failed", async () => {
     const { importer } = importerWith([status.INTERNAL]);
 
-    await expect(finish(importer.take(page))).rejects.toThrow("Cannot go on");
+    await expect(finish(importer.take(page))).rejects.toThrow(
+      "The import stopped because the authority returned an error: ",
+    );
     expect(importer.progress.cursors).toEqual({});
     expect(importer.progress.counts).toEqual({ imported: 63 });
   });

@@ -6,6 +6,7 @@ import { toCommandError } from "#server/cli/operator/connection.js";
 import { exitCodeOf } from "#server/cli/operator/exit.js";
 import { createPrinter } from "#server/cli/operator/print.js";
 import { runOperator } from "#server/cli/operator/program.js";
+import { CONNECTION_FAILURES } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
@@ -50,43 +51,55 @@ describe("the exit code of a failed call", () => {
   });
 });
 
-describe("what is said of a failed call", () => {
+describe("the error message of a failed call", () => {
   it.each([
     [
       "No connection established. Last error: Error: connect ECONNREFUSED 127.0.0.1:1. Resolution note: ",
-      "UNAVAILABLE connection-refused: nothing listens at the authority's address",
+      `UNAVAILABLE connection-refused: ${CONNECTION_FAILURES["connection-refused"]} (--target a:1)`,
     ],
     [
       "No connection established. Last error: Error: 80:error:0A00010B:SSL routines:ssl3_get_record:" +
         "wrong version number:../deps/ssl3_record.c:350:\n. Resolution note: ",
-      "UNAVAILABLE not-tls: the peer does not speak TLS",
+      `UNAVAILABLE not-tls: ${CONNECTION_FAILURES["not-tls"]} (--target a:1)`,
     ],
     ["The store is\r\n away", "UNAVAILABLE: The store is away"],
   ])("is one line: %j", (details, told) => {
-    expect(toCommandError(unavailable(details)).message).toBe(told);
+    expect(toCommandError(unavailable(details), "a:1").message).toBe(told);
+  });
+
+  it("omits credentials that were passed in --target by mistake", async () => {
+    const target = "redis://ops:hunter2@db.example:6379";
+    const { message } = toCommandError(unavailable("Name resolution failed"), target);
+
+    expect(await runOperator(["--target", target, "stats"])).toBe(2);
+    for (const text of [message, stderr]) {
+      expect(text).toContain(" [redacted]@db.example:6379");
+      expect(text).not.toContain("hunter2");
+    }
   });
 });
 
-describe("plaintext", () => {
+describe("a connection without TLS", () => {
   it.each([
     ...["authority.example:1", "localhost.example:1", "10.0.0.1:1", "dns:///10.0.0.1:1"],
     "ipv4:127.0.0.1:1,10.0.0.1:1",
-  ])("is not spoken to %s unless it is asked for", async (target) => {
+  ])("is refused for %s without --plaintext", async (target) => {
     expect(await runOperator(["--target", target, "stats"])).toBe(2);
     expect(stderr).toBe(
-      `Cannot speak plaintext to ${target}: give --tls or --ca, or --plaintext if you must\n`,
+      `Refusing to connect to ${target} without TLS, because it is not a loopback address. ` +
+        "Pass --tls or --ca to use TLS, or --plaintext to connect without encryption.\n",
     );
   });
 
   it.each(["127.0.0.1:1", "[::1]:1", "dns:///127.0.0.1:1", "ipv4:127.0.0.1:1,127.0.0.1:2"])(
-    "is spoken to %s",
+    "is allowed for the loopback target %s",
     async (target) => {
       expect(await runOperator(["--target", target, "stats"])).toBe(3);
     },
   );
 });
 
-describe("a usage that cannot be meant", () => {
+describe("a usage error", () => {
   let folder = "";
 
   beforeEach(() => {
@@ -103,14 +116,14 @@ describe("a usage that cannot be meant", () => {
     return path;
   }
 
-  it("is an authority's certificate that is none", async () => {
+  it("is reported for a --ca file without a certificate", async () => {
     const ca = fileWith("ca.pem", "the wrong file");
 
     expect(await runOperator(["--ca", ca, "stats"])).toBe(2);
     expect(stderr).toBe(`Cannot use ${ca}: it has no CERTIFICATE in PEM\n`);
   });
 
-  it("is a key that is no key, of which nothing is shown", async () => {
+  it("is reported for an invalid --key file, without its content", async () => {
     const authority = new TestCa();
     const { certPath } = authority.issue({ names: "DNS:localhost" });
     const secret = "c2VjcmV0IHNlY3JldA==";
@@ -129,16 +142,29 @@ describe("a usage that cannot be meant", () => {
     ["--interval", "99ms"],
     ["--metrics", "nowhere"],
     ["--tenant", ""],
-  ])("is a probe with %s %j", async (...option) => {
+  ])("is reported for a probe with %s %j", async (...option) => {
     expect(await runOperator(["probe", "--rounds", "1", ...option])).toBe(2);
     expect(stderr).not.toBe("");
   });
 
-  it("is an incident without a measure", async () => {
+  it.each([
+    ["--cert", "--key"],
+    ["--key", "--cert"],
+  ])("is reported for %s without %s", async (given, missing) => {
+    expect(await runOperator([given, "some.pem", "stats"])).toBe(2);
+    expect(stderr).toBe(`${given} requires ${missing}. Pass both or neither.\n`);
+  });
+
+  it("quotes an invalid --limit of watch", async () => {
+    expect(await runOperator(["--target", "127.0.0.1:1", "watch", "--limit", "few"])).toBe(2);
+    expect(stderr).toBe('--limit must be a number of at least 1, but it is "few".\n');
+  });
+
+  it("is reported for incident set without a restriction", async () => {
     expect(await runOperator(["incident", "set", "--lasts", "30m"])).toBe(2);
     expect(stderr).toBe(
-      "Cannot start an incident without a measure: give --max-staleness, --stop-caching or " +
-        "--stop-creating; incident end ends one\n",
+      "Incident mode needs at least one of --max-staleness, --stop-caching and --stop-creating. " +
+        'To turn it off, run "coatcheck incident end".\n',
     );
   });
 });
@@ -188,26 +214,27 @@ describe("config check", () => {
     dns_names: [edge.internal]
 `;
 
-  it("says what is in a file that an authority would take", async () => {
+  it("counts the entries of a valid file", async () => {
     expect(await check(CALLERS)).toBe(0);
     expect(JSON.parse(stdout)).toMatchObject({ policies: 0, tenants: 0, callers: 1, doubts: [] });
   });
 
-  it("says what an authority would refuse, and exits 1", async () => {
+  it("reports an invalid setting and exits with 1", async () => {
     expect(await check("limits: { creates_per_tenant_max: many }")).toBe(1);
     expect(stderr).toMatch(/^Cannot use .*coatcheck\.yaml: limits\.creates_per_tenant_max/);
   });
 
-  it("doubts a caller's tenant that no tenant is called", async () => {
+  it("warns about a caller's tenant that is missing from the tenants section", async () => {
     const text = `${CALLERS}tenants: [{ id: acme, max_live_sessions: 10 }]\n`;
     const doubt = 'callers[0].tenants has "acm", which no entry of tenants is called';
 
     expect(await check(text)).toBe(0);
     expect(JSON.parse(stdout)).toMatchObject({ doubts: [doubt] });
     expect(await check(text, "--strict")).toBe(1);
+    expect(stderr).toMatch(/coatcheck\.yaml failed, because --strict .* \(found 1\)/);
   });
 
-  it("doubts a tenant whose anonymous sessions may not log in by themselves", async () => {
+  it("warns if a tenant allows anonymous sessions but not the policy they get at login", async () => {
     function tenant(policies: string): string {
       return `tenants: [{ id: acme, policies: [${policies}] }]`;
     }
@@ -239,7 +266,7 @@ describe("config check", () => {
     });
   });
 
-  it("says so where there is no such file", async () => {
+  it("reports a missing file", async () => {
     expect(await runOperator(["config", "check", join(folder, "missing.yaml")])).toBe(1);
     expect(stderr).toContain("missing.yaml: it ");
   });
@@ -258,14 +285,20 @@ describe("a table", () => {
     );
   });
 
-  it("shows seconds of an instant, a dash for nothing, and says that a list is empty", () => {
+  it("shows times in whole seconds, a dash for an empty cell, and none for an empty list", () => {
     table.list(["at", "what"], [{ at: "2026-11-21T06:58:23.781Z", what: "" }]);
     table.list(["at"], []);
 
-    expect(stdout).toBe("AT                    WHAT\n2026-11-21 06:58:23Z  -\nnone\n");
+    expect(stdout).toBe("TIME                  WHAT\n2026-11-21 06:58:23Z  -\nnone\n");
   });
 
-  it("of one thing leaves out what has no value", () => {
+  it("replaces an unclear JSON key with a descriptive heading", () => {
+    table.one({ doubts: ["a typo"] });
+
+    expect(stdout).toBe("warnings  a typo\n");
+  });
+
+  it("omits the empty fields of a single record", () => {
     table.one({ aal: 0, amr: [], note: "", gone: undefined, live: false });
 
     expect(stdout).toBe("aal   0\nlive  no\n");
@@ -273,7 +306,7 @@ describe("a table", () => {
 });
 
 describe("JSON", () => {
-  it("has every fact as it is, escaped as JSON is", () => {
+  it("keeps every key and value, and escapes control characters", () => {
     createPrinter(true).list(["at"], [{ at: "2026-11-21T06:58:23.781Z", who: "\u001b[2J" }]);
 
     expect(JSON.parse(stdout)).toEqual([{ at: "2026-11-21T06:58:23.781Z", who: "\u001b[2J" }]);

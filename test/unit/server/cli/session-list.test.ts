@@ -57,6 +57,8 @@ describe("a list of session ids", () => {
   });
 
   it("is refused above 32 MiB", () => {
-    expect(() => read(Buffer.alloc(32 * 1024 * 1024 + 1, A))).toThrow("larger than 33554432 bytes");
+    expect(() => read(Buffer.alloc(32 * 1024 * 1024 + 1, A))).toThrow(
+      "larger than the limit of 33554432 bytes",
+    );
   });
 });

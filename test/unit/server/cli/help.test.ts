@@ -1,0 +1,80 @@
+import { createProgram } from "#server/cli/operator/program.js";
+import { type VariableDefinition, VARIABLES } from "#server/configuration/environment/variables.js";
+import { describe, expect, it } from "vitest";
+
+type Command = ReturnType<typeof createProgram>;
+
+function withSubcommands(command: Command, line: string): [string, Command][] {
+  return [
+    [line, command],
+    ...command.commands.flatMap((sub) => withSubcommands(sub, `${line} ${sub.name()}`)),
+  ];
+}
+
+const COMMANDS = new Map(withSubcommands(createProgram(), "coatcheck"));
+
+function helpOf(line: string): string {
+  let text = "";
+  COMMANDS.get(line)
+    ?.configureOutput({ writeOut: (part) => (text += part), getOutHelpWidth: () => 80 })
+    .outputHelp();
+  return text;
+}
+
+/** The words of a text, without link targets, punctuation and line breaks. */
+function wordsOf(text: string): string {
+  return text
+    .replace(/\]\([^)]*\)/g, "")
+    .replace(/\W+/g, " ")
+    .trim();
+}
+
+describe("coatcheck serve --help", () => {
+  const help = helpOf("coatcheck serve");
+
+  it.each(Object.entries<VariableDefinition>(VARIABLES))(
+    "lists %s with its default, meaning and allowed values",
+    (name, { default: value, meaning, bound }) => {
+      const heading = value === undefined ? name : `${name} (default: ${value})`;
+      const entry = help.split(`\n  ${heading}\n`)[1]?.split("\n\n")[0] ?? "";
+
+      expect(wordsOf(entry)).toBe(wordsOf(`${meaning} Allowed values ${bound}`));
+    },
+  );
+
+  it("contains no Markdown links or backticks", () => {
+    expect(help).not.toMatch(/\]\(|`|\.md\b/);
+  });
+});
+
+describe("the help of a command", () => {
+  it.each([...COMMANDS])(
+    "fits into 80 columns and describes every argument: %s",
+    (line, command) => {
+      const help = helpOf(line);
+
+      expect(help).toContain(`Usage: ${line}`);
+      expect(help.split("\n").filter(({ length }) => length > 80)).toEqual([]);
+      expect(help).not.toMatch(/default:\s+(?:""|\[\])/);
+      expect(command.registeredArguments.map(({ description }) => description)).not.toContain("");
+    },
+  );
+
+  it.each(["edge", "probe", "import", "sessions revoke"])(
+    "names the connection variables that %s reads",
+    (name) => {
+      const suffixes = ["TARGET", "CA", "CERT", "CERT_KEY", "SERVICE_KEY_FILE", "SERVICE_KEY"];
+
+      expect(helpOf(`coatcheck ${name}`).match(/COATCHECK_\w+/g)).toEqual(
+        suffixes.map((suffix) => `COATCHECK_${suffix}`),
+      );
+    },
+  );
+
+  it("names the Redis variables that doctor reads, and no connection variable", () => {
+    const help = helpOf("coatcheck doctor");
+
+    expect(help).toContain("\n  COATCHECK_REDIS_PASSWORD_FILE\n");
+    expect(help).not.toContain("COATCHECK_TARGET");
+  });
+});
