@@ -31,22 +31,23 @@ function quantiles(buckets: string): Panel["queries"] {
 export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
   Services: [
     {
-      title: "Validations in SDKs",
-      description: "A hit is answered from memory. Stale answers are outside the bound.",
+      title: "SDK validations",
+      description:
+        "Validations per second in your services. A hit comes from the cache, and a miss goes to the authority. A stale result was accepted beyond the staleness bound during an outage.",
       unit: "ops",
       queries: { "{{answer}}": rate(of("coatcheck_client_validations_total"), "answer") },
     },
     {
-      title: "Clients",
+      title: "SDK clients by state",
       description:
-        "In jeopardy every validation asks the authority. A client that never validates stays cold.",
+        "A fresh client uses its cache. A client in jeopardy has no valid lease and sends every validation to the authority. A client that never validates stays cold.",
       unit: "short",
       queries: { "{{state}}": `sum by (state) (${of("coatcheck_client_state")})` },
     },
     {
-      title: "Oldest lease",
+      title: "Oldest cache lease",
       description:
-        "Above the bound, a cache no longer answers. Processes with a client that has no lease at all are left out.",
+        "A client stops using its cache when its lease is older than the staleness bound. Processes with a client that has no lease are excluded.",
       unit: "s",
       queries: {
         lease: `max(${of("coatcheck_client_lease_age_seconds")} < +Inf)`,
@@ -54,9 +55,9 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       },
     },
     {
-      title: "Resets and stale answers",
+      title: "Cache resets and stale results",
       description:
-        "Partitions that clients had to drop, and stale answers as they are reported later.",
+        "A reset makes a client revalidate its cached sessions of one partition. Stale results appear once the client has reconnected and reported them.",
       unit: "ops",
       queries: {
         "{{reason}}": rate(of("coatcheck_resets_total"), "reason"),
@@ -66,37 +67,40 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
   ],
   Revocations: [
     {
-      title: "Feed age",
-      description: "Time since the oldest partition was read. Above 1 s a replica is not ready.",
+      title: "Time since the log was read",
+      description:
+        "Time since each instance last read the revocation log, for its slowest partition. Above 1 s, the instance is not ready.",
       unit: "s",
       queries: { "{{instance}}": `max by (instance) (${of("coatcheck_feed_age_seconds")})` },
     },
     {
-      title: "Log window",
+      title: "Revocation log retention",
       description:
-        "The time that a client may be away without a reset, at the present rate of events.",
+        "How long a client can be disconnected without losing its cache, at the current rate of events.",
       unit: "s",
       queries: {
         "shortest partition": `min(${of("coatcheck_log_window_events")} / (rate(${of("coatcheck_log_head_sequence")}[$__rate_interval]) > 0))`,
       },
     },
     {
-      title: "Watchers",
-      description: "Open streams of revocations.",
+      title: "Watch streams",
+      description: "Open streams on which SDK clients receive revocations.",
       unit: "short",
       queries: { "{{state}}": `sum by (state) (${of("coatcheck_watchers")})` },
     },
     {
-      title: "Waits for propagation",
-      description: "Revocations that asked for REPLICATED or EVERYWHERE.",
+      title: "Revocation propagation",
+      description:
+        "Revocations that waited for the level REPLICATED or EVERYWHERE. Short means that the call returned before reaching that level.",
       unit: "ops",
       queries: { "{{result}}": rate(of("coatcheck_propagation_waits_total"), "result") },
     },
   ],
   Calls: [
     {
-      title: "Calls by status",
-      description: "All methods. An invalid token is an OK call.",
+      title: "Calls by gRPC status",
+      description:
+        "Calls per second, over all methods. Validating an invalid token has the status OK.",
       unit: "ops",
       queries: {
         "{{rpc_response_status_code}}": rate(
@@ -106,22 +110,22 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       },
     },
     {
-      title: "Time of a validation",
-      description: "Single calls and batches, inside the authority.",
+      title: "Validation latency",
+      description: "Time that the authority spends on a single or batch validation call.",
       unit: "s",
       queries: quantiles(
         of("rpc_server_call_duration_bucket", 'rpc_method=~".*ValidateSessions?"'),
       ),
     },
     {
-      title: "Outcomes",
-      description: "Answers of the authority about tokens.",
+      title: "Validation outcomes",
+      description: "Results of the validations that reached the authority.",
       unit: "ops",
       queries: { "{{outcome}}": rate(of("coatcheck_validations_total"), "outcome") },
     },
     {
-      title: "Failures",
-      description: "Failed calls by reason. Empty until the first one.",
+      title: "Failed calls",
+      description: "Failed calls by reason. The panel is empty until the first failure.",
       unit: "ops",
       queries: { "{{reason}}": rate(of("coatcheck_call_failures_total"), "reason") },
     },
@@ -129,16 +133,17 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
   Sessions: [
     {
       title: "Sessions in the store",
-      description: "Ended sessions are kept until they are reaped.",
+      description:
+        "Active sessions, and all stored records, which include ended sessions that the reaper has not deleted yet.",
       unit: "short",
       queries: {
         active: `sum(max by (partition) (${of("coatcheck_sessions_active")}))`,
-        kept: `sum(max by (partition) (${of("coatcheck_sessions_kept")}))`,
+        stored: `sum(max by (partition) (${of("coatcheck_sessions_kept")}))`,
       },
     },
     {
-      title: "Created and expired",
-      description: "Logins, and sessions that reached a deadline.",
+      title: "Sessions created and expired",
+      description: "New sessions, and sessions that reached their idle or absolute timeout.",
       unit: "ops",
       queries: {
         created: rate(of("coatcheck_sessions_created_total")),
@@ -146,22 +151,24 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       },
     },
     {
-      title: "Ended by calls",
-      description: "A token-reuse may be a stolen token.",
+      title: "Revoked sessions by reason",
+      description:
+        "Sessions that were ended by a call. The reason token-reuse can indicate a stolen token.",
       unit: "ops",
       queries: { "{{reason}}": rate(of("coatcheck_sessions_ended_total"), "reason") },
     },
     {
       title: "Reaper lag",
-      description: "Time for which a session that is due has waited.",
+      description:
+        "How long the most overdue session has waited for the background task that cleans up expired sessions.",
       unit: "s",
       queries: { "slowest partition": `max(${of("coatcheck_reaper_lag_seconds")})` },
     },
   ],
   Redis: [
     {
-      title: "Replicas that reach Redis",
-      description: "Replicas of the authority.",
+      title: "Instances connected to Redis",
+      description: "Authority instances that are connected to Redis, and those that report ready.",
       unit: "short",
       queries: {
         connected: `sum(${of("coatcheck_store_connected")})`,
@@ -169,20 +176,23 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       },
     },
     {
-      title: "Time of a script",
-      description: "From sending to the answer, as the replicas see it.",
+      title: "Redis script latency",
+      description:
+        "Time from sending a Lua script to Redis until its reply, measured by the authority instances.",
       unit: "s",
       queries: quantiles(of("coatcheck_script_duration_seconds_bucket")),
     },
     {
-      title: "Scripts",
-      description: "Of an unknown one no answer came.",
+      title: "Redis scripts by result",
+      description:
+        "Refused means that Redis applied nothing. Unknown means that the script may have been applied, for example after a timeout.",
       unit: "ops",
       queries: { "{{result}}": rate(of("coatcheck_script_duration_seconds_count"), "result") },
     },
     {
-      title: "Memory of Redis",
-      description: "The largest node. A maxmemory of 0 is no limit.",
+      title: "Redis memory",
+      description:
+        "Memory use and maxmemory of the largest Redis node. A maxmemory of 0 means no limit.",
       unit: "bytes",
       queries: {
         used: `max(${of("coatcheck_store_memory_used_bytes")})`,
@@ -190,28 +200,31 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       },
     },
   ],
-  Replicas: [
+  "Authority instances": [
     {
       title: "Load",
-      description: "The busiest replica. From 50 % of any source calls are shed.",
+      description:
+        "Load of the busiest instance, as a share of each limit. An instance starts to shed calls when any source reaches 50 %.",
       unit: "percentunit",
       queries: { "{{source}}": `max by (source) (${of("coatcheck_load_ratio")})` },
     },
     {
-      title: "Processor",
-      description: "Of one core, which is about all that a replica can use.",
+      title: "CPU usage",
+      description:
+        "CPU usage of each instance as a share of one core. An instance can use about one core.",
       unit: "percentunit",
       queries: { "{{instance}}": rate(of("coatcheck_process_cpu_seconds_total"), "instance") },
     },
     {
-      title: "Memory of a replica",
-      description: "The largest replica.",
+      title: "Instance memory",
+      description: "Memory use of the authority instance that uses the most.",
       unit: "bytes",
       queries: { "{{kind}}": `max by (kind) (${of("coatcheck_process_memory_bytes")})` },
     },
     {
-      title: "Certificates expire in",
-      description: "Empty without TLS.",
+      title: "Time until certificates expire",
+      description:
+        "Time left for the server and client CA certificates. The panel is empty without TLS.",
       unit: "d",
       queries: {
         "{{certificate}}": `(min by (certificate) (${of("coatcheck_certificate_expiry_timestamp_seconds")}) - time()) / 86400`,

@@ -1,5 +1,5 @@
-# Cases for `promtool test rules`. A value a minute: each case is silent after 10 minutes, on values
-# that come close, and fires after 20.
+# Test cases for `promtool test rules`. Each series has one value per minute. An alert must be silent
+# at 10 minutes, when the values are close to its threshold, and must fire at 20 minutes.
 
 rule_files: [alerts.yml]
 evaluation_interval: 1m
@@ -17,7 +17,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
-              summary: A replica cannot be scraped, so the other alerts are blind to it
+              summary: Prometheus cannot scrape an authority instance
+              description: >-
+                The instance may be down, and the other alerts cannot see it. Check its process, its
+                last log line and COATCHECK_METRICS_LISTEN.
               runbook: docs/operations/runbook.md#coatcheckreplicadown
 
   - name: "CoatcheckReplicaDown: a target, then none"
@@ -32,7 +35,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: coatcheck }
             exp_annotations:
-              summary: A replica cannot be scraped, so the other alerts are blind to it
+              summary: Prometheus cannot scrape an authority instance
+              description: >-
+                The instance may be down, and the other alerts cannot see it. Check its process, its
+                last log line and COATCHECK_METRICS_LISTEN.
               runbook: docs/operations/runbook.md#coatcheckreplicadown
 
   - name: "CoatcheckNotReady: a drain, then a lasting fault"
@@ -47,7 +53,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
-              summary: A replica says that it cannot serve
+              summary: An authority instance reports that it is not ready
+              description: >-
+                Its health check returns NOT_SERVING, so load balancers stop sending it traffic.
+                Read the reason in its log, and run coatcheck doctor.
               runbook: docs/operations/runbook.md#coatchecknotready
 
   - name: "CoatcheckStoreAway: a reconnect, then an outage"
@@ -62,7 +71,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
-              summary: A replica has no connection to Redis
+              summary: An authority instance has no connection to Redis
+              description: >-
+                Its calls fail with UNAVAILABLE, but no user is logged out. Read the reason in its
+                log, and check Redis, the network and the password.
               runbook: docs/operations/runbook.md#coatcheckstoreaway
 
   - name: "CoatcheckFeedOld: fresh, then one partition old"
@@ -79,7 +91,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
-              summary: A replica does not hear of revocations
+              summary: An authority instance is behind in reading the revocation log
+              description: >-
+                Its SDK clients cannot renew their leases, so they stop using their caches. Check
+                that Redis accepts writes and that the instance has enough CPU.
               runbook: docs/operations/runbook.md#coatcheckfeedold
 
   - name: "CoatcheckClientsInJeopardy: 1 of 10, then 2, beside clients that never validate"
@@ -98,7 +113,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: orders }
             exp_annotations:
-              summary: More than a tenth of the clients of a service have lost their lease
+              summary: More than 10 % of a service's SDK clients cannot use their caches
+              description: >-
+                Their leases have expired, so every validation goes to the authority. Read the
+                service's log to see why its Sync calls fail.
               runbook: docs/operations/runbook.md#coatcheckclientsinjeopardy
 
   - name: "CoatcheckValidationsUnavailable: 0.5 %, then 5 %"
@@ -115,7 +133,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: orders }
             exp_annotations:
-              summary: A service gets no answer for more than 1 % of its validations
+              summary: More than 1 % of a service's validations return unavailable
+              description: >-
+                The service cannot check these sessions, so its users see errors. Check that it can
+                reach the authority and that the authority is not refusing calls.
               runbook: docs/operations/runbook.md#coatcheckvalidationsunavailable
 
   - name: "CoatcheckStaleAnswers: old ones, then one that a service counts"
@@ -130,7 +151,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: orders }
             exp_annotations:
-              summary: Sessions were accepted outside the staleness bound
+              summary: A service accepted cached sessions beyond the staleness bound
+              description: >-
+                It used maxStaleOnErrorMs during an outage and may have accepted a revoked session.
+                Fix the outage, then list the revocations of that time with coatcheck audit.
               runbook: docs/operations/runbook.md#coatcheckstaleanswers
 
   - name: "CoatcheckStaleAnswers: none, then one that is reported"
@@ -145,7 +169,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: coatcheck }
             exp_annotations:
-              summary: Sessions were accepted outside the staleness bound
+              summary: A service accepted cached sessions beyond the staleness bound
+              description: >-
+                It used maxStaleOnErrorMs during an outage and may have accepted a revoked session.
+                Fix the outage, then list the revocations of that time with coatcheck audit.
               runbook: docs/operations/runbook.md#coatcheckstaleanswers
 
   - name: "CoatcheckLogWindowShort: 100 s, then 10 s, beside an empty log"
@@ -166,7 +193,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: coatcheck, partition: "3" }
             exp_annotations:
-              summary: The revocation log holds less than a minute of events
+              summary: A partition's revocation log holds less than a minute of events
+              description: >-
+                A client that is disconnected for longer loses its cache for that partition. Use
+                coatcheck watch to see what is written, and raise log_events if that rate is normal.
               runbook: docs/operations/runbook.md#coatchecklogwindowshort
 
   - name: "CoatcheckResets: one client, then many"
@@ -181,7 +211,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: coatcheck, reason: too-old }
             exp_annotations:
-              summary: Clients could not resume and dropped their caches
+              summary: SDK clients could not resume the revocation log and dropped cached sessions
+              description: >-
+                This is safe, but it causes a wave of cache misses. If the reason is too-old, raise
+                log_events. If it is history-forked, find out why Redis lost writes.
               runbook: docs/operations/runbook.md#coatcheckresets
 
   - name: "CoatcheckPropagationShort: all reached, then one short"
@@ -198,7 +231,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: coatcheck }
             exp_annotations:
-              summary: A revocation achieved less than its caller asked for
+              summary: A revocation returned before it reached the requested propagation level
+              description: >-
+                The session is revoked, but a failover could lose the revocation or a cache could
+                briefly accept it. Check that Redis has replicas and that the call's deadline is
+                long enough.
               runbook: docs/operations/runbook.md#coatcheckpropagationshort
 
   - name: "CoatcheckTokenReuse: logouts, then the first reuse"
@@ -215,7 +252,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: coatcheck }
             exp_annotations:
-              summary: A session was ended because a retired token came back
+              summary: A session was revoked because one of its old tokens was reused
+              description: >-
+                The token may have been stolen. Find the session in the audit trail, and consider
+                revoking the user's other sessions.
               runbook: docs/operations/runbook.md#coatchecktokenreuse
 
   - name: "CoatcheckReaperBehind: at the bound, then growing"
@@ -230,7 +270,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: coatcheck }
             exp_annotations:
-              summary: Expired sessions have waited for the reaper for over 5 minutes
+              summary: The cleanup of expired sessions is more than 5 minutes behind
+              description: >-
+                Expired sessions are still rejected, but their Redis memory is freed late. Add
+                authority instances if coatcheck_reaped_total is rising; otherwise look for failures
+                of the script reap_sessions.
               runbook: docs/operations/runbook.md#coatcheckreaperbehind
 
   - name: "CoatcheckCertificateExpiring: just over a week, then just under"
@@ -245,7 +289,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: coatcheck, instance: a, certificate: server }
             exp_annotations:
-              summary: A certificate in use expires within a week
+              summary: A TLS certificate of the authority expires within a week
+              description: >-
+                Clients cannot connect after it expires. Replace the certificate files; the
+                authority reloads them without a restart.
               runbook: docs/operations/runbook.md#coatcheckcertificateexpiring
 
   - name: "CoatcheckRedisMemoryHigh: 80 %, then 81 %, beside a node without a limit"
@@ -267,6 +314,9 @@ tests:
           - exp_labels: { severity: critical, job: coatcheck }
             exp_annotations:
               summary: Redis uses more than 80 % of its maxmemory
+              description: >-
+                Logins are refused from 85 %. Raise maxmemory, or set max_live_sessions for the
+                tenant that is growing. Never turn on eviction.
               runbook: docs/operations/runbook.md#coatcheckredismemoryhigh
 
   - name: "CoatcheckRedisSlow: 0.5 %, then 5 %"
@@ -285,7 +335,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: coatcheck, instance: a }
             exp_annotations:
-              summary: More than 1 % of scripts take over 100 ms
+              summary: More than 1 % of an authority instance's Redis scripts take over 100 ms
+              description: >-
+                Calls are slow, and they fail if Redis takes longer than store_wait_max. Check the
+                CPU, disk and SLOWLOG of Redis, and the network.
               runbook: docs/operations/runbook.md#coatcheckredisslow
 
   - name: "CoatcheckRedisErrors: one burst, then a steady rate"
@@ -302,5 +355,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: coatcheck, instance: a }
             exp_annotations:
-              summary: Redis keeps refusing scripts, or leaves them unanswered
+              summary: An authority instance's Redis scripts keep failing or timing out
+              description: >-
+                The calls that need these scripts fail. Read the reason in the instance's log, and
+                run coatcheck doctor.
               runbook: docs/operations/runbook.md#coatcheckrediserrors

@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. One job is one deployment; only the first rule knows its name.
-# alerts.test.yml has their cases, and docs/operations/runbook.md says what to do.
+# Alert rules for Prometheus. Scrape each deployment as one job. Only the first rule depends on the
+# job's name. alerts.test.yml tests the rules, and docs/operations/runbook.md explains each alert.
 
 groups:
   - name: coatcheck
@@ -9,7 +9,10 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: A replica cannot be scraped, so the other alerts are blind to it
+          summary: Prometheus cannot scrape an authority instance
+          description: >-
+            The instance may be down, and the other alerts cannot see it. Check its process, its
+            last log line and COATCHECK_METRICS_LISTEN.
           runbook: docs/operations/runbook.md#coatcheckreplicadown
 
       - alert: CoatcheckNotReady
@@ -17,7 +20,10 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: A replica says that it cannot serve
+          summary: An authority instance reports that it is not ready
+          description: >-
+            Its health check returns NOT_SERVING, so load balancers stop sending it traffic. Read
+            the reason in its log, and run coatcheck doctor.
           runbook: docs/operations/runbook.md#coatchecknotready
 
       - alert: CoatcheckStoreAway
@@ -25,7 +31,10 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A replica has no connection to Redis
+          summary: An authority instance has no connection to Redis
+          description: >-
+            Its calls fail with UNAVAILABLE, but no user is logged out. Read the reason in its log,
+            and check Redis, the network and the password.
           runbook: docs/operations/runbook.md#coatcheckstoreaway
 
       - alert: CoatcheckFeedOld
@@ -33,7 +42,10 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A replica does not hear of revocations
+          summary: An authority instance is behind in reading the revocation log
+          description: >-
+            Its SDK clients cannot renew their leases, so they stop using their caches. Check that
+            Redis accepts writes and that the instance has enough CPU.
           runbook: docs/operations/runbook.md#coatcheckfeedold
 
       - alert: CoatcheckClientsInJeopardy
@@ -43,7 +55,10 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: More than a tenth of the clients of a service have lost their lease
+          summary: More than 10 % of a service's SDK clients cannot use their caches
+          description: >-
+            Their leases have expired, so every validation goes to the authority. Read the service's
+            log to see why its Sync calls fail.
           runbook: docs/operations/runbook.md#coatcheckclientsinjeopardy
 
       - alert: CoatcheckValidationsUnavailable
@@ -53,7 +68,10 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: A service gets no answer for more than 1 % of its validations
+          summary: More than 1 % of a service's validations return unavailable
+          description: >-
+            The service cannot check these sessions, so its users see errors. Check that it can
+            reach the authority and that the authority is not refusing calls.
           runbook: docs/operations/runbook.md#coatcheckvalidationsunavailable
 
       - alert: CoatcheckStaleAnswers
@@ -62,7 +80,10 @@ groups:
           or sum by (job) (increase(coatcheck_stale_accepts_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: Sessions were accepted outside the staleness bound
+          summary: A service accepted cached sessions beyond the staleness bound
+          description: >-
+            It used maxStaleOnErrorMs during an outage and may have accepted a revoked session. Fix
+            the outage, then list the revocations of that time with coatcheck audit.
           runbook: docs/operations/runbook.md#coatcheckstaleanswers
 
       - alert: CoatcheckLogWindowShort
@@ -72,21 +93,31 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The revocation log holds less than a minute of events
+          summary: A partition's revocation log holds less than a minute of events
+          description: >-
+            A client that is disconnected for longer loses its cache for that partition. Use
+            coatcheck watch to see what is written, and raise log_events if that rate is normal.
           runbook: docs/operations/runbook.md#coatchecklogwindowshort
 
       - alert: CoatcheckResets
         expr: sum by (job, reason) (increase(coatcheck_resets_total[10m])) > 32
         labels: { severity: warning }
         annotations:
-          summary: Clients could not resume and dropped their caches
+          summary: SDK clients could not resume the revocation log and dropped cached sessions
+          description: >-
+            This is safe, but it causes a wave of cache misses. If the reason is too-old, raise
+            log_events. If it is history-forked, find out why Redis lost writes.
           runbook: docs/operations/runbook.md#coatcheckresets
 
       - alert: CoatcheckPropagationShort
         expr: sum by (job) (increase(coatcheck_propagation_waits_total{result="short"}[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: A revocation achieved less than its caller asked for
+          summary: A revocation returned before it reached the requested propagation level
+          description: >-
+            The session is revoked, but a failover could lose the revocation or a cache could
+            briefly accept it. Check that Redis has replicas and that the call's deadline is long
+            enough.
           runbook: docs/operations/runbook.md#coatcheckpropagationshort
 
       - alert: CoatcheckTokenReuse
@@ -94,7 +125,10 @@ groups:
           sum by (job) (increase(coatcheck_sessions_ended_total{reason="token-reuse"}[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: A session was ended because a retired token came back
+          summary: A session was revoked because one of its old tokens was reused
+          description: >-
+            The token may have been stolen. Find the session in the audit trail, and consider
+            revoking the user's other sessions.
           runbook: docs/operations/runbook.md#coatchecktokenreuse
 
       - alert: CoatcheckReaperBehind
@@ -102,7 +136,11 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Expired sessions have waited for the reaper for over 5 minutes
+          summary: The cleanup of expired sessions is more than 5 minutes behind
+          description: >-
+            Expired sessions are still rejected, but their Redis memory is freed late. Add authority
+            instances if coatcheck_reaped_total is rising; otherwise look for failures of the script
+            reap_sessions.
           runbook: docs/operations/runbook.md#coatcheckreaperbehind
 
       - alert: CoatcheckCertificateExpiring
@@ -110,7 +148,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A certificate in use expires within a week
+          summary: A TLS certificate of the authority expires within a week
+          description: >-
+            Clients cannot connect after it expires. Replace the certificate files; the authority
+            reloads them without a restart.
           runbook: docs/operations/runbook.md#coatcheckcertificateexpiring
 
       - alert: CoatcheckRedisMemoryHigh
@@ -120,6 +161,9 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Redis uses more than 80 % of its maxmemory
+          description: >-
+            Logins are refused from 85 %. Raise maxmemory, or set max_live_sessions for the tenant
+            that is growing. Never turn on eviction.
           runbook: docs/operations/runbook.md#coatcheckredismemoryhigh
 
       - alert: CoatcheckRedisSlow
@@ -129,7 +173,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: More than 1 % of scripts take over 100 ms
+          summary: More than 1 % of an authority instance's Redis scripts take over 100 ms
+          description: >-
+            Calls are slow, and they fail if Redis takes longer than store_wait_max. Check the CPU,
+            disk and SLOWLOG of Redis, and the network.
           runbook: docs/operations/runbook.md#coatcheckredisslow
 
       - alert: CoatcheckRedisErrors
@@ -138,5 +185,8 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Redis keeps refusing scripts, or leaves them unanswered
+          summary: An authority instance's Redis scripts keep failing or timing out
+          description: >-
+            The calls that need these scripts fail. Read the reason in the instance's log, and run
+            coatcheck doctor.
           runbook: docs/operations/runbook.md#coatcheckrediserrors
