@@ -30,7 +30,7 @@ import { FIXED_LIMITS } from "./fixed-limits.js";
 import { grpcReference } from "./grpc-reference.js";
 import { code, prose, table } from "./markdown.js";
 
-/** The things that a call is weighed by, where they are not items. */
+/** The unit of a call's weight, by request field, if that unit is not an item of a batch. */
 const WEIGHED: Readonly<Record<string, string>> = {
   pageSize: "entry of the requested page size",
   days: "day",
@@ -38,7 +38,7 @@ const WEIGHED: Readonly<Record<string, string>> = {
 
 type Command = ReturnType<typeof createProgram>;
 
-/** The tables of the documents, by the name in their marker. */
+/** The generated tables of the docs, by the name in their `<!-- generated: name -->` marker. */
 export const TABLES: ReadonlyMap<string, () => string> = new Map([
   ["access", accessTable],
   ["variables", variablesTable],
@@ -85,7 +85,7 @@ function variablesTable(): string {
   );
 }
 
-/** A key of the file, as JSON Schema and our own metadata describe it. */
+/** The JSON Schema of a configuration key, with the `bound` metadata from fields.ts. */
 interface KeySchema {
   readonly bound?: string;
   readonly description?: string;
@@ -120,7 +120,7 @@ function shippedPoliciesTable(): string {
   );
 }
 
-/** The settings of a policy by their keys, as the file would have them. */
+/** Returns a policy's settings, with keys and values formatted as in the configuration file. */
 function settingsOf({ binding, ...others }: SessionPolicy): ReadonlyMap<string, string> {
   const whole = { ipPrefixV4: WHOLE_ADDRESS.v4, ipPrefixV6: WHOLE_ADDRESS.v6 };
   const settings: Readonly<Record<string, unknown>> = {
@@ -135,7 +135,7 @@ function settingsOf({ binding, ...others }: SessionPolicy): ReadonlyMap<string, 
       const durationMs = settings[`${setting}Ms`];
       const value = typeof durationMs === "number" ? formatDuration(durationMs) : settings[setting];
       if (typeof value !== "string" && typeof value !== "number") {
-        throw new Error(`Cannot tell the value of ${key}: it has none`);
+        throw new Error(`The policy key ${key} has no default value`);
       }
       return [key, value === "" ? "none" : code(String(value))];
     }),
@@ -149,7 +149,7 @@ function keysTable(schema: z.ZodType): string {
   );
 }
 
-/** The keys of a section, those of a map in it with the map's name in front. */
+/** Returns the keys of a section. Nested keys are flattened, as in `binding.device_id`. */
 function keysOf(schema: z.ZodType): [string, KeySchema][] {
   const { properties = {} } = z.toJSONSchema(schema, { io: "input" }) as KeySchema;
   return Object.entries(properties).flatMap(([key, field]): [string, KeySchema][] =>
@@ -161,7 +161,8 @@ function keysOf(schema: z.ZodType): [string, KeySchema][] {
 
 function boundOf({ bound, items, minItems = 0, maxItems, ...schema }: KeySchema): string {
   if (bound !== undefined) return bound;
-  if (items !== undefined) return `${minItems} to ${maxItems ?? "any"} of: ${boundOf(items)}`;
+  if (items !== undefined)
+    return `a list of ${minItems} to ${maxItems ?? "any number of"} entries, each ${boundOf(items)}`;
   return `one of ${(schema.enum ?? []).join(", ")}`;
 }
 
@@ -175,8 +176,8 @@ function limitsTable(): string {
       );
       return [
         code(fileKeyOf(name)),
-        limit.perCaller === true ? `${standard} with callers, else 0` : standard,
-        `${min} to ${max}${limit.zeroIsOff === true ? ", 0 is off" : ""}`,
+        limit.perCaller === true ? `${standard} with callers, otherwise 0` : standard,
+        `${min} to ${max}${limit.zeroIsOff === true ? "; 0 disables it" : ""}`,
         unit,
         meaning,
       ];
@@ -186,7 +187,7 @@ function limitsTable(): string {
 
 function fixedLimitsTable(): string {
   return table(
-    ["Limit", "Value"],
+    ["Limit", "Maximum"],
     Object.values(FIXED_LIMITS)
       .flat()
       .map(([description, value, unit = ""]) => [
@@ -279,7 +280,7 @@ function commandOptionsTable(command: Command): string {
   );
 }
 
-/** Every command with the words that call it, each before those under it. */
+/** Returns every command with its usage line, parents before their subcommands. */
 function commandsUnder(parent: Command, prefix: string): [string, Command][] {
   return parent.commands.flatMap((command): [string, Command][] => {
     const own = `${prefix}${command.name()}`;
@@ -300,7 +301,7 @@ function optionsTable(): string {
   );
 }
 
-/** Every connection that our processes open, S-50. */
+/** Lists the outbound connections of the authority and the command line (S-50). */
 function outboundTable(): string {
   const wait = `indefinitely, at least every ${formatDuration(RECONNECT_DELAY_MAX_MS)}`;
   const connecting = formatDuration(CONNECT_TIMEOUT_MS);

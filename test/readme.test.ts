@@ -25,7 +25,10 @@ const banner = formatBanner({
 });
 const snippets: readonly Snippet[] = [
   ...filesUnder(".", ".md").flatMap(snippetsOf),
-  { place: "the banner", code: /# In a service:\n([\s\S]*?)\n\n/.exec(banner)?.[1] ?? "" },
+  {
+    place: "the banner",
+    code: /# Create and validate a session with the SDK:\n([\s\S]*?)\n\n/.exec(banner)?.[1] ?? "",
+  },
 ];
 
 let authority: TestAuthority;

@@ -1,4 +1,4 @@
-import { formatBanner } from "./authority/banner.js";
+import { formatBanner, logStartWarnings } from "./authority/banner.js";
 import {
   type Authority,
   type AuthorityOptions,
@@ -39,28 +39,32 @@ async function main(): Promise<void> {
   const config = readOrExit();
   const log = createLog(config.logLevel);
   takeConsole(log);
-  for (const doubt of readEnvironmentWarnings()) log.warn({ doubt }, "a variable is ignored");
+  for (const doubt of readEnvironmentWarnings()) {
+    log.warn({ doubt }, "an environment variable has an invalid value and is ignored");
+  }
   let authority: Authority;
   try {
     authority = await createAuthority({ ...authorityOptions(config, log), log });
   } catch (error) {
-    process.stderr.write(`${error instanceof Error ? error.message : "Cannot start"}\n`);
+    process.stderr.write(
+      `${error instanceof Error ? error.message : "Cannot start the authority"}\n`,
+    );
     process.exit(exitCodeOf(error));
   }
   stopOnSignals(authority, log);
   process.on("SIGHUP", () => {
     authority.reload();
   });
-  process.stdout.write(
-    formatBanner({
-      address: authority.address,
-      version: SERVER_VERSION,
-      config,
-      hasCallers: authority.hasCallers,
-      isFromSource: import.meta.filename.endsWith(".ts"),
-      isColoured: process.stdout.isTTY,
-    }),
-  );
+  const started = {
+    address: authority.address,
+    version: SERVER_VERSION,
+    config,
+    hasCallers: authority.hasCallers,
+    isFromSource: import.meta.filename.endsWith(".ts"),
+    isColoured: process.stdout.isTTY,
+  };
+  logStartWarnings(started, log);
+  process.stdout.write(formatBanner(started));
 }
 
 function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptions {
@@ -135,7 +139,10 @@ function stopOnSignals(authority: Authority, log: Log): void {
   // text stays out of the log: nobody vouches for what is in it (S-44).
   for (const event of ["uncaughtException", "unhandledRejection"] as const) {
     process.on(event, (error: unknown) => {
-      log.error({ event, at: traceOf(error) }, "stopping: an error was not caught");
+      log.error(
+        { event, at: traceOf(error) },
+        "stopping: an error was not caught. This is a bug; please report it with this log record",
+      );
       if (isStopping) process.exit(1);
       isStopping = true;
       stop(authority, 1);

@@ -120,7 +120,8 @@ export class Sandbox {
         env: { COATCHECK_LISTEN: "127.0.0.1:0", COATCHECK_REDIS_URL: redisUrl },
       });
       const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
-      await child.waitForLine(/ npx --no-install coatcheck serve$/);
+      // Only an authority without Redis prints the examples.
+      if (redisUrl === undefined) await child.waitForLine(/ npx --no-install coatcheck serve$/);
       return address;
     });
   }

@@ -315,12 +315,12 @@ describe("the configuration of a process", () => {
 
     configuration.write("callers: [{ name: acme, roles: [king] }]");
     process.kill(child.pid, "SIGHUP");
-    await eventually(() => linesOf(child, "stays as it was").length > 0);
+    await eventually(() => linesOf(child, "the previous configuration stays in effect").length > 0);
 
     expect((await acme.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     expect(await failure(apiOf(address).create())).toMatchObject({ reason: "CALLER_UNKNOWN" });
-    expect(linesOf(child, "stays as it was")).toHaveLength(1);
-    expect(linesOf(child, "stays as it was")[0]).toContain(
+    expect(linesOf(child, "the previous configuration stays in effect")).toHaveLength(1);
+    expect(linesOf(child, "the previous configuration stays in effect")[0]).toContain(
       'callers[0].roles[0] is \\"king\\": it must be one of issuer, validator',
     );
   });
@@ -368,22 +368,24 @@ describe("the configuration of a process", () => {
 
     expect(await child.exited).toMatchObject({ code: 2 });
     expect(child.stderr).toBe(
-      `Cannot use ${configuration.path}: limit: there is no such key (line 1)\n`,
+      `Cannot use ${configuration.path}: unknown key limit (line 1). ` +
+        "Valid keys: policies, denied_attributes, encryption, tenants, callers, limits\n",
     );
   });
 
-  it("is said in one line of the banner: who may call", async () => {
+  it("warns about full access only if no callers are configured", async () => {
     const { child } = await startProcess();
     const open = startChild("server/src/main.ts", {
       env: { COATCHECK_LISTEN: `127.0.0.1:${await freePort()}` },
     });
     closing.push(() => open.kill().then(() => undefined));
     await open.waitForLine(/coatcheck serve/);
-    await child.waitForLine(/coatcheck serve/);
+    // This warning is logged immediately before the one about callers would be.
+    await eventually(() => child.stderr.includes("sessions are stored in memory"));
 
-    expect(child.stdout).toContain("Only configured callers are served");
+    expect(child.stdout + child.stderr).not.toContain("full access");
     expect(open.stdout).toContain(
-      "NO CALLERS CONFIGURED: every program on this machine may do everything.",
+      "NO CALLERS CONFIGURED: every program on this machine has full access.",
     );
   });
 });

@@ -1,9 +1,15 @@
 import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:http2";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 
+import { SERVER_VERSION } from "#server/base/version.js";
 import { RevocationServiceService } from "@coatcheck/proto";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
+import { hashOfKey, newServiceKey } from "../../fixtures/callers.js";
+import { TestCa } from "../../fixtures/certificates.js";
 import { type Child, startChild } from "../../fixtures/child.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { failure, SessionApi } from "../../fixtures/session-api.js";
@@ -22,12 +28,12 @@ afterEach(async () => {
 });
 
 describe("npm start", () => {
-  it("says loudly that nothing survives, and prints what to paste", async () => {
+  it("warns that sessions are lost at exit, and prints examples to paste", async () => {
     const address = `127.0.0.1:${await freePort()}`;
     const child = start({ COATCHECK_LISTEN: address });
     await child.waitForLine(/COATCHECK_REDIS_URL=/);
 
-    expect(child.stdout).toContain("MEMORY STORE: every session is gone when this process ends");
+    expect(child.stdout).toContain("MEMORY STORE: all sessions are lost when this process stops");
     expect(child.stdout).toContain(`${address} coatcheck.v1.SessionService/CreateSession`);
     expect(child.stdout).toContain(`target: "${address}"`);
     expect(child.stdout).not.toMatch(/\u001b\[/);
@@ -43,7 +49,7 @@ describe("npm start", () => {
     expect(await child.kill("SIGTERM")).toMatchObject({ code: 0 });
   });
 
-  it("drains under load, past a client that reads nothing, and exits 0 within 25 s", async () => {
+  it("drains under load and exits 0 within 25 s, even if a client reads nothing", async () => {
     const port = await freePort();
     const child = start({ COATCHECK_LISTEN: `127.0.0.1:${port}` });
     await child.waitForLine(/listens on/);
@@ -74,20 +80,20 @@ describe("npm start", () => {
     stopped.abort();
     await load;
 
-    // A call that is cut is told so that it is tried elsewhere; nothing else fails.
+    // An interrupted call must fail with UNAVAILABLE, so that the client retries on another instance.
     expect([...codes].filter((code) => code !== "UNAVAILABLE")).toEqual([]);
     stuck.destroy();
     api.close();
   });
 
-  it("exits 2 with one sentence where the configuration is wrong", async () => {
+  it("exits with code 2 and names the variable if its value is invalid", async () => {
     const child = start({ COATCHECK_MAX_STALENESS: "fast" });
 
     expect(await child.exited).toMatchObject({ code: 2 });
     expect(child.stderr).toContain('Cannot set COATCHECK_MAX_STALENESS to "fast"');
   });
 
-  it("exits 1 with one sentence where the address is taken", async () => {
+  it("exits with code 1 and names the address if it is in use", async () => {
     const address = `127.0.0.1:${await freePort()}`;
     await start({ COATCHECK_LISTEN: address }).waitForLine(/listens on/);
 
@@ -95,5 +101,70 @@ describe("npm start", () => {
 
     expect(await second.exited).toMatchObject({ code: 1 });
     expect(second.stderr).toContain(`Cannot listen on ${address}`);
+  });
+});
+
+describe("a configured authority", () => {
+  const IN_MEMORY = "sessions are stored in memory and are lost when this process stops";
+  const NO_CALLERS = "no callers are configured, so every program on this machine has full access";
+  let ca: TestCa;
+  let folder = "";
+
+  beforeAll(() => {
+    ca = new TestCa();
+    folder = mkdtempSync(join(tmpdir(), "coatcheck-main-"));
+  });
+
+  afterAll(() => {
+    ca.remove();
+    rmSync(folder, { recursive: true });
+  });
+
+  function withFile(text: string): Record<string, string> {
+    const path = join(folder, "coatcheck.yaml");
+    writeFileSync(path, text);
+    return { COATCHECK_CONFIG: path };
+  }
+
+  function withCallers(): Record<string, string> {
+    const hashes = `service_key_hashes: ["${hashOfKey(newServiceKey())}"]`;
+    return withFile(`callers: [{ name: orders, roles: [validator], tenants: "*", ${hashes} }]`);
+  }
+
+  function withTls(): Record<string, string> {
+    const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
+    return { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
+  }
+
+  /** The authority also starts while Redis is unreachable. */
+  async function withRedis(): Promise<Record<string, string>> {
+    return { COATCHECK_REDIS_URL: `redis://127.0.0.1:${await freePort()}` };
+  }
+
+  it.each([
+    ["Redis", withRedis, "Redis (key prefix cc:)", [NO_CALLERS]],
+    ["a configuration file", () => withFile("{}"), "memory", [IN_MEMORY, NO_CALLERS]],
+    ["TLS", withTls, "memory", [IN_MEMORY, NO_CALLERS]],
+    ["callers", withCallers, "memory", [IN_MEMORY]],
+  ])("with %s prints one line and logs its warnings as JSON", async (...row) => {
+    const [, configure, store, warnings] = row;
+    const address = `127.0.0.1:${await freePort()}`;
+    const child = start({ COATCHECK_LISTEN: address, ...(await configure()) });
+    await child.waitForLine(/listens on/);
+
+    expect(await child.kill("SIGTERM")).toMatchObject({ code: 0 });
+
+    expect(child.stdout).toBe(
+      `Coatcheck ${SERVER_VERSION} listens on ${address}, ` +
+        `with sessions in ${store} and a staleness bound of 3 s\n`,
+    );
+    const logged = child.stderr
+      .trimEnd()
+      .split("\n")
+      .map((line) => JSON.parse(line) as { level: string; msg: string })
+      .filter(({ level }) => level === "warn");
+    expect(
+      [IN_MEMORY, NO_CALLERS].filter((text) => logged.some(({ msg }) => msg.startsWith(text))),
+    ).toEqual(warnings);
   });
 });

@@ -9,7 +9,7 @@ import { type Child, startChild } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freePort } from "../../fixtures/free-port.js";
 
-// S-30: what helps a developer and an attacker is not there unless it was asked for.
+// Debugging features also help an attacker, so they are off by default (S-30).
 
 const closing: (() => void | Promise<void>)[] = [];
 
@@ -84,7 +84,7 @@ describe("a process in production", () => {
     expect(await statusOf(client, listSessions.path)).toBe("INVALID_ARGUMENT");
   });
 
-  it("serves reflection where it was asked to", async () => {
+  it("serves reflection if COATCHECK_REFLECTION is set", async () => {
     const { client } = await start({ COATCHECK_REFLECTION: "1" });
 
     expect(
@@ -92,12 +92,12 @@ describe("a process in production", () => {
     ).toBe("OK");
   });
 
-  it("opens no debugger on SIGUSR1 and goes on", async () => {
+  it("keeps serving and opens no debugger on SIGUSR1", async () => {
     const { child, client } = await start();
     const ports = listeningPorts(child);
 
     process.kill(child.pid, "SIGUSR1");
-    // Served after the signal, with the time that Node takes to open its port.
+    // These calls also give Node time to open a debugger port, if it were going to.
     for (let call = 0; call < 50; call += 1) {
       expect(await statusOf(client, listSessions.path)).toBe("INVALID_ARGUMENT");
     }
@@ -107,7 +107,7 @@ describe("a process in production", () => {
     expect(listeningPorts(child)).toEqual(ports);
   });
 
-  it("opens one without the guard, so that the test above would see it", async () => {
+  it("differs from a plain Node process, which opens a debugger on SIGUSR1", async () => {
     const child = startChild("test/support/idle.ts");
     closing.push(() => child.kill().then(() => undefined));
     await child.waitForLine(/idle/);

@@ -113,7 +113,10 @@ export class RunningAuthority implements Authority {
       await this.close();
       throw error;
     }
-    log.info({ address: this.address, store: store.kind }, "listening");
+    log.info(
+      { address: this.address, store: store.kind },
+      "the authority is listening for gRPC calls",
+    );
   }
 
   async drain(): Promise<void> {
@@ -136,7 +139,10 @@ export class RunningAuthority implements Authority {
   async #drain(): Promise<void> {
     const { health, watchers, guards, waits, log } = this.#parts;
     const deadline = systemClock.monotonicMs() + DRAIN_MS_MAX;
-    log.info({ watchers: watchers.size, calls: guards.overload.inFlight }, "draining");
+    log.info(
+      { watchers: watchers.size, calls: guards.overload.inFlight },
+      "shutting down: draining watch streams and calls in flight",
+    );
     health.drain();
     const reconnectMs = this.#options.drainReconnectMs ?? DRAIN_RECONNECT_MS;
     await within(deadline, watchers.drain(reconnectMs));
@@ -149,7 +155,7 @@ export class RunningAuthority implements Authority {
     // Streams of health checks and reflection have no end of their own.
     await within(deadline, Promise.race([stopped, this.#answered()]));
     await this.close();
-    log.info({}, "drained");
+    log.info({}, "shutdown complete");
   }
 
   /** Resolves when the last unary call has been answered, and the answer had time to leave. */

@@ -50,7 +50,8 @@ export async function exportTelemetry(
     // The exporter's own error quotes the header or the endpoint, with its secret (S-44).
     throw new RangeError(
       "Cannot export telemetry: OTEL_EXPORTER_OTLP_ENDPOINT must be a URL, and " +
-        "OTEL_EXPORTER_OTLP_HEADERS name=value pairs in printable ASCII; so must those of each signal",
+        "OTEL_EXPORTER_OTLP_HEADERS must be name=value pairs in printable ASCII. " +
+        "The same applies to their TRACES and METRICS variants",
     );
   }
 }

@@ -30,10 +30,14 @@ export function readKeyring(
   const keys = new Map<string, KeyObject>();
   for (const [index, { id, file }] of (section?.keys ?? []).entries()) {
     const entry = `encryption.keys[${index}]`;
-    if (keys.has(id)) throw new RangeError(`${entry}.id: it must be named once in the file`);
+    if (keys.has(id)) {
+      throw new RangeError(`${entry}.id: it must be unique, but an earlier key has the same id`);
+    }
     const key = readKey(`${entry}.file`, file);
     if (before.keys.get(id)?.equals(key) === false) {
-      throw new RangeError(`${entry}.id: it must be a new id, because the file has a new key`);
+      throw new RangeError(
+        `${entry}.id: the key file has changed, but the id has not. Restore the old key, and add the new key under a new id`,
+      );
     }
     keys.set(id, key);
   }
@@ -54,6 +58,10 @@ function readKey(field: string, path: string): KeyObject {
     if (!(error instanceof UnreadableFileError)) throw error;
     throw new RangeError(`${field}: it ${error.why}`);
   }
-  if (!KEY_IN_BASE64.test(text)) throw new RangeError(`${field}: it must hold 32 bytes in base64`);
+  if (!KEY_IN_BASE64.test(text)) {
+    throw new RangeError(
+      `${field}: it must contain 32 bytes in base64 (44 characters), but has ${text.length} characters. Create a key with: openssl rand -base64 32`,
+    );
+  }
   return createSecretKey(text, "base64");
 }

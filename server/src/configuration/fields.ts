@@ -27,7 +27,7 @@ export interface DurationBounds extends Bounds {
 export function duration({ min, max, zero }: DurationBounds): z.ZodType<number> {
   const range = `${formatDuration(min)} to ${formatDuration(max)}`;
   const bound = zero === undefined ? range : `${range}, or 0s for ${zero}`;
-  const error = `a duration like 30s or 12h from ${bound}`;
+  const error = `a duration from ${bound}, with a unit as in 30s or 12h`;
   return z
     .string({ error })
     .transform(parseDuration)
@@ -43,7 +43,7 @@ export function whole({ min, max }: Bounds): z.ZodType<number> {
 
 /** The name of a policy or a caller. It stands in logs and metrics. */
 export function name(): z.ZodType<string> {
-  const error = "1 to 64 of A-Z a-z 0-9 _ . -";
+  const error = "1 to 64 characters from A-Z a-z 0-9 _ . -";
   return z
     .string({ error })
     .regex(/^[A-Za-z0-9_.-]{1,64}$/, { error })

@@ -38,233 +38,247 @@ const definitions = {
     default: 10_000,
     min: 1,
     max: 1_000_000,
-    unit: "connections of the replica",
+    unit: "Open connections to the instance. An SDK client opens up to three",
     meaning:
-      "One without a call of a known caller is closed, the oldest of the address that has the most of them. An SDK has up to three",
+      "The instance closes a connection that has made no authenticated call: the oldest one from the IP address that has the most such connections",
   },
   connectionsPerCallerMax: {
     ...perCaller,
     default: 2500,
     max: 1_000_000,
-    unit: "connections that one caller has called on",
-    meaning: "`RATE_LIMITED`, and the connection ends. No caller can take all of them",
+    unit: "Open connections on which one caller has made calls",
+    meaning:
+      "The call fails with `RATE_LIMITED` and its connection is closed, so that one caller cannot use up `connections_max`",
   },
   streamsPerConnectionMax: {
     default: 256,
     min: 1,
     max: 4096,
-    unit: "calls at once on one connection",
-    meaning: "More wait in the client, as HTTP/2 says",
+    unit: "Concurrent calls on one connection (HTTP/2 streams)",
+    meaning: "Further calls wait in the client",
   },
   metadataBytesMax: {
     default: 8192,
     min: 1024,
     max: 8192,
-    unit: "bytes of a call's metadata",
-    meaning: "`OVERLOADED`, before anything else is looked at. HTTP/2's own headers count",
+    unit: "Bytes of a call's metadata, including the HTTP/2 headers",
+    meaning: "The call fails with `OVERLOADED` before any other check",
   },
   transferWaitMaxMs: {
     default: 5000,
     min: 1000,
     max: 60_000,
-    unit: "how long a request may take to be whole, and a reply may wait for its reader to take 64 kB of it",
+    unit: "The time that a client may take to send a whole request, or to read the next 64 kB of a response",
     meaning:
-      "The call is reset, which gRPC calls RESOURCE_EXHAUSTED. Watches are cut after `max_staleness` instead",
+      "The HTTP/2 stream is reset, which gRPC reports as `RESOURCE_EXHAUSTED`. For a watch stream, the staleness bound applies instead of this limit",
   },
   heldBytesPerConnectionMax: {
     default: 16 * MIB,
     min: 10 * MIB,
     max: 1024 * MIB,
-    unit: "bytes of requests not whole or worked on and of replies not taken, on one connection",
+    unit: "Bytes buffered for one connection: requests that are arriving or being processed, and responses that the client has not read",
     meaning:
-      "The call that has waited longest for its peer is reset. The largest reply, 8 MiB, has to fit",
+      "The call that has waited longest for its client is reset. The limit must leave room for the largest response, which is 8 MiB",
   },
   heldBytesPerCallerMax: {
     default: 64 * MIB,
     min: 10 * MIB,
     max: 16_384 * MIB,
-    unit: "the same, of one caller, and of an address that is none yet",
-    meaning: "The same. Whoever reads its replies has none for longer than they take to send",
+    unit: "Bytes of requests and responses buffered for one caller, or for one IP address before it has authenticated",
+    meaning:
+      "The call that has waited longest for its client is reset, so clients that read their responses promptly are affected last",
   },
   heldBytesMax: {
     default: 256 * MIB,
     min: 10 * MIB,
     max: 65_536 * MIB,
-    unit: "the same, of the replica. Each call that is not whole counts 16 KiB beside its bytes",
-    meaning: "The same. This much memory must be there beside what the replica works with",
+    unit: "Bytes of requests and responses buffered by the instance. Each incomplete request counts an extra 16 KiB",
+    meaning:
+      "The call that has waited longest for its client is reset. Give the process this much memory in addition to its normal use",
   },
   receiveBytesMax: {
     default: 262_144,
     min: 131_072,
     max: 4_194_304,
-    unit: "bytes of a request, unpacked",
-    meaning: "RESOURCE_EXHAUSTED. A full TouchSessions takes 71 kB",
+    unit: "Bytes of one request, after decompression",
+    meaning:
+      "The call fails with `RESOURCE_EXHAUSTED`. For comparison, a full `TouchSessions` request has 71 kB",
   },
   callsInFlightMax: {
     default: 4096,
     min: 16,
     max: 65_536,
-    unit: "unary calls being worked on, and their weight",
+    unit: "Unary calls in flight, and separately their total [weight](#call-weights)",
     meaning:
-      "`OVERLOADED`, in order from half of it. It bounds what waits for the store: 4096 validations take it about 100 ms",
+      "[Load shedding](#load-shedding) refuses calls with `OVERLOADED`, starting at half the limit. This bounds the queue for Redis, which needs about 100 ms for 4096 validations",
   },
   eventLoopDelayMaxMs: {
     ...off,
     default: 1000,
     max: 60_000,
-    unit: "how late timers run, at least half a second long",
-    meaning: "`OVERLOADED` for all but Syncs and revoking, in order from half of it",
+    unit: "The delay of the event loop, if it lasts for at least half a second",
+    meaning:
+      "[Load shedding](#load-shedding) refuses calls with `OVERLOADED`, starting at half the limit. Syncs and revocations are exempt",
   },
   storeWaitMaxMs: {
     default: 300,
     min: 50,
     max: 10_000,
-    unit: "how long the store may take to answer",
+    unit: "The time that Redis may take to reply",
     meaning:
-      "The outcome is unknown, and new calls fail at once until it answers. Where every answer takes half of it, `OVERLOADED` in order",
+      "The call fails with `STORE_OUTCOME_UNKNOWN`, and new calls fail immediately until Redis replies. [Load shedding](#load-shedding) starts when every reply takes half the limit",
   },
   callsPerCallerMax: {
     ...perCaller,
     default: 1024,
     max: 65_536,
-    unit: "weight of the unary calls of one caller being worked on",
+    unit: "The total [weight](#call-weights) of one caller's unary calls in flight",
     meaning:
-      "`RATE_LIMITED`; Syncs only at twice, revoking only at three times as much. One caller cannot fill `calls_in_flight_max`",
+      "The call fails with `RATE_LIMITED`, so that one caller cannot use up `calls_in_flight_max`. The limit is doubled for Syncs and tripled for revocations",
   },
   rateWindowMs: {
     default: 10_000,
     min: 1000,
     max: 3_600_000,
-    unit: "the time over which rates are counted",
-    meaning: "Longer allows longer bursts, and a longer wait after them",
+    unit: "The length of the window over which the rate limits below are counted",
+    meaning: "A longer window allows longer bursts, but a rate-limited caller also waits longer",
   },
   createsPerCallerMax: {
     ...perCaller,
     default: 10_000,
     max: 100_000_000,
-    unit: "creations and logins of one caller in a window",
-    meaning: "`RATE_LIMITED`",
+    unit: "Session creations and logins by one caller, per window",
+    meaning: "The call fails with `RATE_LIMITED`",
   },
   createsPerTenantMax: {
     ...perCaller,
     default: 5000,
     max: 100_000_000,
-    unit: "creations and logins of one tenant by one caller in a window",
-    meaning: "`RATE_LIMITED`. One tenant cannot use up what a caller may that serves many",
+    unit: "Session creations and logins by one caller for one tenant, per window",
+    meaning:
+      "The call fails with `RATE_LIMITED`, so that one tenant cannot use up `creates_per_caller_max`",
   },
   createsPerSubjectMax: {
     ...perCaller,
     default: 30,
     max: 1_000_000,
-    unit: "creations and logins of one subject in a window",
-    meaning: "`RATE_LIMITED`",
+    unit: "Session creations and logins for one subject, per window",
+    meaning: "The call fails with `RATE_LIMITED`",
   },
   changesPerCallerMax: {
     ...perCaller,
     default: 5000,
     max: 100_000_000,
-    unit: "updates, rotations and recoveries of one caller in a window",
-    meaning: "`RATE_LIMITED`. Each is an entry of the audit trail. Revoking is never limited",
+    unit: "Updates, rotations and recoveries by one caller, per window",
+    meaning:
+      "The call fails with `RATE_LIMITED`. This protects the audit trail, which gets an entry for each change. Revocations do not count",
   },
   changesPerTenantMax: {
     ...perCaller,
     default: 2500,
     max: 100_000_000,
-    unit: "updates, rotations and recoveries of one tenant by one caller in a window",
-    meaning: "The same. One tenant cannot use up what a caller may that serves many",
+    unit: "Updates, rotations and recoveries by one caller for one tenant, per window",
+    meaning:
+      "The call fails with `RATE_LIMITED`, so that one tenant cannot use up `changes_per_caller_max`",
   },
   missesPerCallerMax: {
     ...perCaller,
     default: 10_000,
     max: 100_000_000,
-    unit: "NOT_FOUND answers to validations of one caller in a window",
-    meaning: "`RATE_LIMITED` in place of such an answer; valid tokens go on being answered",
+    unit: "Validations by one caller that result in `NOT_FOUND`, per window",
+    meaning:
+      "Further validations of unknown tokens fail with `RATE_LIMITED`. Valid tokens are still accepted",
   },
   missesPerSessionMax: {
     ...perCaller,
     default: 100,
     max: 1_000_000,
-    unit: "NOT_FOUND answers to validations of one session id in a window",
-    meaning: "The same: whoever knows an id cannot lock its holder out",
+    unit: "Validations for one session id that result in `NOT_FOUND`, per window",
+    meaning:
+      "Further wrong tokens for that id fail with `RATE_LIMITED`. The right token is still accepted, so an attacker who knows the id cannot lock the user out",
   },
   emptyRevocationsPerCallerMax: {
     ...perCaller,
     default: 1000,
     max: 100_000_000,
-    unit: "revocations by one caller, in a window, of subjects without sessions; and as many of sessions without a record",
+    unit: "Revocations by one caller that find nothing to revoke, per window. Subjects without sessions and unknown sessions are counted separately",
     meaning:
-      "`RATE_LIMITED`; sessions that are there are revoked all the same. Each is an event, and takes the place of another in the log",
+      "Further such revocations fail with `RATE_LIMITED`, because each adds an event that pushes an older one out of the revocation log. Existing sessions can still be revoked",
   },
   streamsPerPeerMax: {
     ...perCaller,
     default: 4,
     max: 10_000,
-    unit: "watches of one caller from one address",
-    meaning: "`TOO_MANY_WATCHERS`. Raise it where many instances share an address",
+    unit: "Watch streams of one caller from one IP address",
+    meaning:
+      "The stream fails with `TOO_MANY_WATCHERS`. Raise the limit if many SDK clients share an IP address",
   },
   watchersMax: {
     default: 10_000,
     min: 1,
     max: 100_000,
-    unit: "watches of the replica",
-    meaning: "`TOO_MANY_WATCHERS`. Each costs memory and a share of the event loop",
+    unit: "Watch streams of the instance. Each uses memory and CPU time",
+    meaning: "The stream fails with `TOO_MANY_WATCHERS`",
   },
   watchRingEvents: {
     default: 4096,
     min: 256,
     max: 65_536,
-    unit: "events in memory, each partition",
-    meaning: "A watcher further behind reads the store",
+    unit: "Recent revocation events that the instance buffers in memory, per partition",
+    meaning: "A watch stream that is further behind is served from the log in Redis",
   },
   logEvents: {
     default: 10_000,
     min: 1000,
     max: 1_000_000,
-    unit: "events kept in the store, each partition",
-    meaning: "What a client can miss and still resume without a reset",
+    unit: "Events retained in the revocation log, per partition",
+    meaning:
+      "The oldest events are deleted. A client that has missed a deleted event is reset and must revalidate its cached sessions of that partition",
   },
   auditEvents: {
     default: 20_000,
     min: 1000,
     max: 10_000_000,
-    unit: "audit entries kept, each partition and stream",
+    unit: "Audit entries retained per partition, in each stream of the audit trail",
     meaning:
-      "The oldest of who has most goes: see [how long that lasts](../operations/audit.md#retention)",
+      "The oldest entry of the caller and tenant with the most entries is evicted; see [audit retention](../operations/audit.md#retention)",
   },
   auditRetentionMs: {
     default: 30 * DAY_MS,
     min: DAY_MS / 24,
     max: 400 * DAY_MS,
-    unit: "how long audit entries are kept",
-    meaning: "The oldest go",
+    unit: "The age of an audit entry",
+    meaning: "The entry is deleted",
   },
   archiveWaitingMax: {
     default: 20_000,
     min: 100,
     max: 10_000_000,
-    unit: "ended sessions that wait to be written to the archive, each partition",
-    meaning: "More are missed, and the file says how many: a disk that is full must not fill Redis",
+    unit: "Ended sessions that are queued for the archive file, per partition",
+    meaning:
+      "Further sessions are not archived, so that a full disk cannot fill Redis. The archive file records how many were missed",
   },
   tracedCallsMax: {
     default: 200,
     min: 1,
     max: 100_000,
-    unit: "calls traced in a second, where traces are exported",
-    meaning: "More are served without spans, whatever their callers and the sampler ask for",
+    unit: "Calls traced per second, if traces are exported",
+    meaning:
+      "Further calls are served without spans, even if the caller or the sampler selected them",
   },
   memorySessionsMax: {
     default: 1_000_000,
     min: 1,
     max: 10_000_000,
-    unit: "sessions in the memory store",
-    meaning: "`STORE_FULL`",
+    unit: "Sessions in the memory store",
+    meaning: "Creating a session fails with `STORE_FULL`",
   },
   memoryRequestsMax: {
     default: 100_000,
     min: 1000,
     max: 10_000_000,
-    unit: "request ids in the memory store, each partition",
-    meaning: "The oldest are forgotten before their ten minutes are over",
+    unit: "Request ids that the memory store remembers for idempotent retries, per partition",
+    meaning: "The oldest request ids are forgotten before the usual ten minutes have passed",
   },
 } as const satisfies Readonly<Record<string, LimitDefinition>>;
 
@@ -295,7 +309,9 @@ export function resolveLimits(
     const { min, max } = LIMITS[name];
     const value = given[name] ?? min;
     if (!Number.isInteger(value) || value < min || value > max) {
-      throw new RangeError(`Cannot set limits.${name} to ${value}: it must be ${min} to ${max}`);
+      throw new RangeError(
+        `Cannot set limits.${name} to ${value}: it must be a whole number from ${min} to ${max}`,
+      );
     }
   }
   return Object.freeze(

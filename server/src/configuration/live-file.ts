@@ -90,8 +90,14 @@ export class LiveFile<Settings> {
       onChange?.();
       log.info({ path }, "the configuration was reloaded");
     } catch (error) {
-      const why = error instanceof ConfigurationFileError ? error.message : "it cannot be used";
-      log.error({ path, why }, "the configuration stays as it was: the file was refused");
+      const why =
+        error instanceof ConfigurationFileError
+          ? error.message
+          : "an unexpected error occurred while loading the file";
+      log.error(
+        { path, why },
+        "the configuration file was rejected, so the previous configuration stays in effect; fix the file to reload it",
+      );
     }
   }
 

@@ -55,7 +55,10 @@ export function openSettings(source: SettingsSource): LiveSettings {
 
 function logWarnings(doubts: readonly string[], { log, path }: SettingsSource): void {
   for (const doubt of doubts.slice(0, WARNINGS_LOGGED_MAX)) {
-    log.warn({ path, doubt }, "the configuration may not say what is meant");
+    log.warn(
+      { path, doubt },
+      "the configuration file is valid but may contain a mistake; run `coatcheck config check` to list all warnings",
+    );
   }
 }
 

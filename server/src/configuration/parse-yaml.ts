@@ -34,7 +34,7 @@ const HINTS: Readonly<Partial<Record<ErrorCode, string>>> = {
   BLOCK_AS_IMPLICIT_KEY: "check the indentation, and put a value with a colon in quotes",
   MISSING_CHAR: "a quote, bracket, comma, colon or space is missing",
   MULTILINE_IMPLICIT_KEY: "check the indentation, and that a colon and a space follow each key",
-  MULTIPLE_DOCS: "the file must hold one document",
+  MULTIPLE_DOCS: "the file must contain only one YAML document",
   TAB_AS_INDENT: "indent with spaces, not tabs",
   TAG_RESOLVE_FAILED: "put a value that begins with ! in quotes",
 };
@@ -80,12 +80,12 @@ function refuseTooManyTokens(text: string): void {
     if (brackets > DEPTH_MAX) throw tooDeep(offset);
     if (ENTRY_MARKS.has(source)) entries += 1;
     if (entries > ENTRIES_MAX) {
-      throw new YamlFault(offset, `is beyond the limit of ${ENTRIES_MAX} entries in the file`);
+      throw new YamlFault(offset, `exceeds the limit of ${ENTRIES_MAX} entries in the file`);
     }
     count += 1;
     if (count > TOKENS_MAX) {
       const kinds = "keys, values, punctuation, spaces and line ends";
-      throw new YamlFault(offset, `is beyond the limit of ${TOKENS_MAX} tokens (${kinds})`);
+      throw new YamlFault(offset, `exceeds the limit of ${TOKENS_MAX} tokens (${kinds})`);
     }
     offset += source.length;
   }
@@ -102,7 +102,7 @@ function* tokensOf(text: string): Generator<CST.Token> {
     // The stack also holds the document and the current scalar.
     if (parser.stack.length > DEPTH_MAX + 2) throw tooDeep(parser.offset);
     if (ENTRY_MARKS.has(source) && parser.stack.some(hasTooManyItems)) {
-      const message = `is beyond the limit of ${SIBLINGS_MAX} entries in one list or map`;
+      const message = `exceeds the limit of ${SIBLINGS_MAX} entries in one list or map`;
       throw new YamlFault(parser.offset, message);
     }
   }
@@ -115,7 +115,10 @@ function hasTooManyItems(token: CST.Token): boolean {
 
 function refuseScalar(source: string, offset: number): void {
   if (source.length > SCALAR_CHARS_MAX) {
-    throw new YamlFault(offset, `has a value beyond the limit of ${SCALAR_CHARS_MAX} characters`);
+    throw new YamlFault(
+      offset,
+      `has a value of ${source.length} characters, which exceeds the limit of ${SCALAR_CHARS_MAX} characters`,
+    );
   }
   if (source.includes("\ufffd")) {
     throw new YamlFault(offset, "has bytes that are not UTF-8: save the file as UTF-8");
@@ -123,10 +126,13 @@ function refuseScalar(source: string, offset: number): void {
 }
 
 function tooDeep(offset: number): YamlFault {
-  return new YamlFault(offset, `is nested beyond the limit of ${DEPTH_MAX} levels`);
+  return new YamlFault(offset, `exceeds the limit of ${DEPTH_MAX} levels of nesting`);
 }
 
 function syntaxFault(offset: number, code: ErrorCode): YamlFault {
   const hint = HINTS[code];
-  return new YamlFault(offset, `is not YAML (${code})${hint === undefined ? "" : `: ${hint}`}`);
+  return new YamlFault(
+    offset,
+    `is not valid YAML (${code})${hint === undefined ? "" : `: ${hint}`}`,
+  );
 }

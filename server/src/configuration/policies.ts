@@ -16,7 +16,7 @@ const DAY_MS = 24 * 60 * MINUTE_MS;
 /** The bounds of a policy's durations, in ms. */
 export const POLICY_DURATIONS = {
   // Below a second, a session would die between two requests of one page.
-  idleTimeoutMs: { min: SECOND_MS, max: 400 * DAY_MS, zero: "none" },
+  idleTimeoutMs: { min: SECOND_MS, max: 400 * DAY_MS, zero: "no timeout" },
   // 400 days is what browsers allow a cookie.
   absoluteTimeoutMs: { min: SECOND_MS, max: 400 * DAY_MS },
   touchIntervalMs: { min: 0, max: 10 * MINUTE_MS },
@@ -26,7 +26,7 @@ export const POLICY_DURATIONS = {
   // At least as long as a request is remembered, so that a repeat still finds what it repeats.
   retentionMs: { min: 10 * MINUTE_MS, max: 30 * DAY_MS },
   // Above a day, nobody would call it fresh.
-  maxAuthAgeMs: { min: SECOND_MS, max: DAY_MS, zero: "any" },
+  maxAuthAgeMs: { min: SECOND_MS, max: DAY_MS, zero: "no limit" },
 } as const satisfies Readonly<Record<string, DurationBounds>>;
 
 /**
@@ -53,7 +53,7 @@ const bindingMode = z.enum(BINDING_MODES);
 
 /** The reason that a limit of a device needs one of the subject, as a bound. */
 export const DEVICE_LIMIT_BOUND =
-  "0 where a subject may have any number of sessions: they are searched for the device";
+  "0 if max_sessions_per_subject is 0, because a per-device limit needs a per-subject limit";
 
 const policySchema = z
   .strictObject({
@@ -81,7 +81,7 @@ const policySchema = z
   })
   .refine((policy) => !hasUnboundedSearch(policy), {
     path: ["maxSessionsPerDevice"],
-    error: DEVICE_LIMIT_BOUND,
+    error: `it must be ${DEVICE_LIMIT_BOUND}`,
   });
 
 /** The settings of one policy that are given. */

@@ -17,71 +17,91 @@ import {
 export const policySchema = z.strictObject({
   idle_timeout: duration(POLICY_DURATIONS.idleTimeoutMs)
     .optional()
-    .describe("The longest time between two uses"),
+    .describe("The time without activity after which a session expires"),
   absolute_timeout: duration(POLICY_DURATIONS.absoluteTimeoutMs)
     .optional()
-    .describe("The longest life, however active"),
+    .describe("The maximum lifetime of a session, regardless of activity"),
   touch_interval: duration(POLICY_DURATIONS.touchIntervalMs)
     .optional()
     .describe(
-      "A use is written at most this often, and at least every quarter of the idle timeout",
+      "The minimum time between two writes of a session's last activity. If a quarter of the idle timeout is shorter, that is used instead",
     ),
   rotation_grace: duration(POLICY_DURATIONS.rotationGraceMs)
     .optional()
-    .describe("The life of the previous token after a PERIODIC rotation"),
+    .describe("How long the previous token stays valid after a `PERIODIC` rotation"),
   max_sessions_per_subject: whole(SESSIONS_PER_SUBJECT)
     .optional()
-    .describe("Live sessions of one subject; 0 is any number"),
+    .describe("The maximum number of live sessions of one subject. 0 means no limit"),
   limit_action: z
     .enum(LIMIT_ACTIONS)
     .optional()
-    .describe("What a creation does to a subject that has as many"),
+    .describe(
+      "Whether a new session is denied, or which existing sessions are revoked, if the subject is at `max_sessions_per_subject`",
+    ),
   max_sessions_per_device: whole(SESSIONS_PER_DEVICE)
     .optional()
     .describe(
-      "Live sessions of one subject on one device, by its id; 0 is any number. Needs a `max_sessions_per_subject`",
+      "The maximum number of live sessions of one subject with the same device id. 0 means no limit. A limit requires `max_sessions_per_subject` above 0",
     ),
   device_limit_action: z
     .enum(LIMIT_ACTIONS)
     .optional()
-    .describe("What a creation does to a device that has as many"),
+    .describe(
+      "Whether a new session is denied, or which of the device's sessions are revoked, if the device is at `max_sessions_per_device`",
+    ),
   recovery_window: duration(POLICY_DURATIONS.recoveryWindowMs)
     .optional()
-    .describe("The time in which an idle-expired session can be recovered; 0s is not at all"),
+    .describe(
+      "How long a session can still be recovered after its idle timeout. `0s` disables recovery",
+    ),
   retention: duration(POLICY_DURATIONS.retentionMs)
     .optional()
-    .describe("The time for which the record of an ended session still explains itself"),
+    .describe(
+      "How long the record of an ended session is retained, so that a validation can report why it ended",
+    ),
   history_versions: whole(HISTORY_VERSIONS)
     .optional()
     .describe(
-      "Earlier versions of the attributes that are kept, see [history](../sdk/attributes.md#history)",
+      "The number of earlier versions of a session's attributes that are retained as its [history](../sdk/attributes.md#history)",
     ),
   binding: z
     .strictObject({
       ip_address: z
         .enum(BINDING_MODES)
         .optional()
-        .describe("The address of the device, compared at validation"),
-      user_agent: z.enum(BINDING_MODES).optional().describe("Its user agent"),
-      device_id: z.enum(BINDING_MODES).optional().describe("Its id"),
+        .describe(
+          "Whether a validation compares the request's IP address with the session's. `warn` reports a mismatch, and `enforce` rejects the request",
+        ),
+      user_agent: z
+        .enum(BINDING_MODES)
+        .optional()
+        .describe("Whether a validation compares the request's user agent with the session's"),
+      device_id: z
+        .enum(BINDING_MODES)
+        .optional()
+        .describe("Whether a validation compares the request's device id with the session's"),
       ip_prefix_v4: whole(IP_PREFIX_V4)
         .optional()
-        .describe("The leading bits of an IPv4 address that are compared; 0 is all"),
+        .describe(
+          "The number of leading bits of an IPv4 address that are compared. 0 compares the whole address",
+        ),
       ip_prefix_v6: whole(IP_PREFIX_V6)
         .optional()
-        .describe("The same of an IPv6 address, whose last 64 a device may change every day"),
+        .describe(
+          "The number of leading bits of an IPv6 address that are compared. 0 compares the whole address, although a device may change the last 64 bits every day",
+        ),
     })
     .optional(),
   min_aal: whole(ASSURANCE_LEVEL)
     .optional()
-    .describe("The least assurance level that a session is created with"),
+    .describe("The minimum authenticator assurance level (AAL) required to create a session"),
   max_auth_age: duration(POLICY_DURATIONS.maxAuthAgeMs)
     .optional()
-    .describe("The greatest age of the authentication that a session is created on; 0s is any"),
+    .describe("The maximum time between the user's authentication and the creation of the session"),
   login_policy: name()
     .optional()
     .describe(
-      "The policy that follows this one when an anonymous session logs in, where the login names none",
+      "The policy that an anonymous session switches to when its user logs in, unless the login names a policy",
     ),
 });
 

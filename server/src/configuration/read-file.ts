@@ -3,7 +3,7 @@ import type { z } from "zod";
 import { YamlFault } from "./parse-yaml.js";
 import { type ConfigurationFile, fileSchema } from "./schema.js";
 import { quoteValue } from "./spellings.js";
-import { toInput } from "./yaml-input.js";
+import { keysAt, toInput } from "./yaml-input.js";
 import { readYamlTree, SECRET_KEY, type YamlValue } from "./yaml-tree.js";
 
 /** A mistake in the configuration file: key, value and bound, for the person who made it. */
@@ -26,14 +26,17 @@ export function parseConfigurationFile(text: string): ConfigurationFile {
 
 /** Reads a text of YAML by a schema. Throws a `ConfigurationFileError` for the first mistake. */
 export function parseYaml<File>(text: string, schema: z.ZodType<File>): File {
-  if (Buffer.byteLength(text) > FILE_BYTES_MAX) {
-    throw new ConfigurationFileError(`it must be at most ${FILE_BYTES_MAX} bytes`);
+  const bytes = Buffer.byteLength(text);
+  if (bytes > FILE_BYTES_MAX) {
+    throw new ConfigurationFileError(
+      `it has ${bytes} bytes and must have at most ${FILE_BYTES_MAX}`,
+    );
   }
   try {
     const { root, templates } = readYamlTree(text);
     const result = schema.safeParse(toInput(root, schema, templates));
     if (result.success) return result.data;
-    throw new ConfigurationFileError(explain(result.error, root, text));
+    throw new ConfigurationFileError(explain(result.error, { root, text }, schema));
   } catch (error) {
     if (!(error instanceof YamlFault)) throw error;
     throw new ConfigurationFileError(
@@ -54,20 +57,26 @@ function hintAt(text: string, offset: number): string {
     : "";
 }
 
-function explain({ issues }: z.ZodError, root: YamlValue, text: string): string {
+function explain(
+  { issues }: z.ZodError,
+  { root, text }: { readonly root: YamlValue; readonly text: string },
+  schema: z.ZodType,
+): string {
   // A misspelt key also shows as a missing one, but the misspelling is the cause.
   const issue = deepest(issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0]);
-  if (issue === undefined) return "it is not a configuration";
+  if (issue === undefined) return "it is not a valid configuration file";
   const unknown = issue.code === "unrecognized_keys" ? issue.keys.slice(0, 1) : [];
   const { offset } = nodesAlong(root, [...issue.path, ...unknown]).at(-1) ?? root;
-  return `${describe(issue, root)} (line ${lineAt(text, offset)})${hintAt(text, offset)}`;
+  const problem = `${describe(issue, root)} (line ${lineAt(text, offset)})${hintAt(text, offset)}`;
+  const valid = unknown.length > 0 ? keysAt(schema, issue.path) : [];
+  return valid.length === 0 ? problem : `${problem}. Valid keys: ${valid.join(", ")}`;
 }
 
 function describe(issue: z.core.$ZodIssue, root: YamlValue): string {
   const path = formatPath(issue.path);
   if (issue.code === "unrecognized_keys") {
     const keys = issue.keys.slice(0, KEYS_SHOWN_MAX).map((key) => formatPath([...issue.path, key]));
-    return `${keys.join(", ")}: there is no such key`;
+    return `unknown ${keys.length === 1 ? "key" : "keys"} ${keys.join(", ")}`;
   }
   if (issue.code === "invalid_key") {
     return `${path}: the key must be ${issue.issues[0]?.message ?? "a name"}`;
@@ -92,9 +101,9 @@ function boundOf(issue: z.core.$ZodIssue): string {
     case "invalid_value":
       return `one of ${issue.values.map(String).join(", ")}`;
     case "too_small":
-      return isSized(issue) ? `at least ${issue.minimum} of them` : issue.message;
+      return isSized(issue) ? `a list of at least ${entries(issue.minimum)}` : issue.message;
     case "too_big":
-      return isSized(issue) ? `at most ${issue.maximum} of them` : issue.message;
+      return isSized(issue) ? `a list of at most ${entries(issue.maximum)}` : issue.message;
     case "custom":
     case "invalid_format":
     case "invalid_union":
@@ -106,8 +115,14 @@ function boundOf(issue: z.core.$ZodIssue): string {
   }
 }
 
+function entries(count: number | bigint): string {
+  return `${count} ${count === 1 ? "entry" : "entries"}`;
+}
+
+/** Names a type as YAML does. */
 function kindOf(expected: string): string {
-  if (expected === "record") return "an object";
+  if (expected === "record" || expected === "object") return "a map of keys and values";
+  if (expected === "array") return "a list";
   return `${/^[aeiou]/.test(expected) ? "an" : "a"} ${expected}`;
 }
 

@@ -35,8 +35,11 @@ export function redisCredentials(files: RedisCredentialFiles, log: Log): () => R
       current = read(files);
     } catch (error) {
       const isOurs = error instanceof PasswordFileError || error instanceof CertificateError;
-      const why = isOurs ? error.message : "they cannot be used";
-      log.error({ why }, "the credentials for Redis stay as they were");
+      const why = isOurs ? error.message : "an unexpected error occurred while reading the files";
+      log.error(
+        { why },
+        "the Redis password or CA file was rejected, so the previous credentials stay in use; fix the file",
+      );
     }
     return current;
   };
@@ -63,7 +66,10 @@ function readPasswords(path: string): readonly string[] {
   const readings = [line, line?.trim(), /[\r\n]/.test(undecoded) ? undefined : undecoded];
   const passwords = readings.filter((reading): reading is string => Boolean(reading));
   if (passwords.length === 0 || second !== undefined) {
-    throw new PasswordFileError(`Cannot use ${path}: it must hold one line with a password`);
+    const found = second === undefined ? "is empty" : "has several lines";
+    throw new PasswordFileError(
+      `Cannot use ${path}: it must contain one line with the Redis password, but ${found}`,
+    );
   }
   return [...new Set(passwords)];
 }

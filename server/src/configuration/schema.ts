@@ -35,16 +35,20 @@ const DENIED_NAMES_MAX = 200;
 
 /** The rules of one tenant beyond those of all. A tenant that is not listed is not limited. */
 export const tenantSchema = z.strictObject({
-  id: tenantId().describe("The tenant, as requests name it"),
+  id: tenantId().describe("The tenant id that requests use"),
   policies: z
     .array(name())
     .min(1)
     .max(ENTRIES_MAX)
     .optional()
-    .describe("The policies it may create under. Without: every one"),
+    .describe(
+      "The policies that the tenant's sessions may use. If omitted, all policies are allowed",
+    ),
   max_live_sessions: whole({ min: 1, max: 1_000_000_000 })
     .optional()
-    .describe("Its live sessions, approximately. Without: no cap"),
+    .describe(
+      "The approximate maximum number of live sessions of the tenant. If omitted, there is no limit",
+    ),
 });
 
 const SCHEME = /^[a-z][a-z0-9+.-]*:[^\s,"]{1,2040}$/;
@@ -54,33 +58,41 @@ const CALLER_TENANTS = `"*", or a list of 1 to ${CALLER_TENANTS_MAX} tenant ids`
 
 /** A service that may call: its identities and its rights. */
 export const callerSchema = z.strictObject({
-  name: name().describe("The caller in logs and in the audit trail"),
+  name: name().describe("The name that identifies the caller in logs and in the audit trail"),
   roles: z
     .array(z.enum(ROLES))
     .min(1)
     .max(ROLES.length)
-    .describe("Its rights: see the [table of methods](../operations/access.md#roles)"),
+    .describe(
+      "The [roles](../operations/access.md#roles) that determine which methods the caller may call",
+    ),
   tenants: z
     .union([z.literal("*"), z.array(tenantId()).min(1).max(CALLER_TENANTS_MAX)], {
       error: CALLER_TENANTS,
     })
     .meta({ bound: CALLER_TENANTS })
-    .describe("The tenants it may act for"),
+    .describe('The tenants whose sessions the caller may access. `"*"` means all tenants'),
   uris: z
     .array(text(SCHEME, "a URI with its scheme in lower case"))
     .max(16)
     .default([])
-    .describe("URI names of its client certificate, such as a SPIFFE id"),
+    .describe(
+      "The URI names (SANs) that identify the caller in a client certificate, such as a SPIFFE ID",
+    ),
   dns_names: z
     .array(text(HOST, "a host name in lower case, without a wildcard"))
     .max(16)
     .default([])
-    .describe("DNS names of its client certificate; compared whole, never as a pattern"),
+    .describe(
+      "The DNS names (SANs) that identify the caller in a client certificate. They must match exactly",
+    ),
   service_key_hashes: z
-    .array(text(KEY_HASH, "sha256: and 64 lower-case hex digits"))
+    .array(text(KEY_HASH, "sha256: followed by 64 lower-case hex digits"))
     .max(4)
     .default([])
-    .describe("SHA-256 of its service keys; two at a time, to change one without a gap"),
+    .describe(
+      "The SHA-256 hashes of the caller's service keys. List both the old and the new key to rotate without downtime",
+    ),
 });
 
 /** The whole file. Everything in it may be left out. */
@@ -89,7 +101,7 @@ export const fileSchema = z
     policies: z
       .record(name(), policySchema)
       .refine((policies) => Object.keys(policies).length <= POLICIES_MAX, {
-        error: `at most ${POLICIES_MAX} of them`,
+        error: `a map of at most ${POLICIES_MAX} policies`,
         params: { value: {} },
       })
       .default({}),
@@ -160,7 +172,7 @@ function refuseRepeats(values: readonly Placed[], context: Context): void {
     context.addIssue({
       code: "custom",
       path,
-      message: "named once in the file",
+      message: "unique, but appears more than once in the file",
       params: { value },
     });
   }
@@ -173,7 +185,7 @@ function refuseSharedKeys(callers: readonly CallerEntry[], context: Context): vo
     context.addIssue({
       code: "custom",
       path: ["callers", "service_key_hashes"],
-      message: `at most ${SERVICE_KEYS_MAX} in the file`,
+      message: `at most ${SERVICE_KEYS_MAX} hashes, counted over all callers`,
       params: { value: hashes.length },
     });
   }
@@ -187,7 +199,7 @@ function refuseAnonymous(callers: readonly CallerEntry[], context: Context): voi
       context.addIssue({
         code: "custom",
         path: ["callers", index],
-        message: "known by one of uris, dns_names and service_key_hashes",
+        message: "identified by at least one entry in uris, dns_names or service_key_hashes",
         params: { value: caller.name },
       });
     }
@@ -220,7 +232,7 @@ function refuseUnknownPolicies(
       context.addIssue({
         code: "custom",
         path,
-        message: `one of the policies, ${[...known].join(", ")}`,
+        message: `one of the defined policies: ${[...known].join(", ")}`,
         params: { value: unknown },
       });
       return;

@@ -49,7 +49,7 @@ export function defaultSettings(policies: PolicyOverrides): Settings {
 export function buildSettings(file: ConfigurationFile, before: Settings | undefined): Settings {
   if (before?.callers !== undefined && file.callers === undefined) {
     throw new ConfigurationFileError(
-      "callers is missing: a running process cannot do without them",
+      "callers is missing: a reload cannot turn off authentication. Restore the section, or restart the authority to run without callers",
     );
   }
   const overrides = Object.entries(file.policies).map(

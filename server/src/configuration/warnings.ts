@@ -39,7 +39,7 @@ function inheritedSettings({ policies }: ConfigurationFile): readonly string[] {
       .map((setting) => setting.join(": "));
     if (inherited.length === 0) return [];
     return [
-      `policies.${name} inherits ${inherited.join(", ")} from the shipped policy of that name; ` +
+      `policies.${name} inherits ${inherited.join(", ")} from the built-in policy of that name; ` +
         "set these keys, or rename the policy to inherit the defaults",
     ];
   });
@@ -67,7 +67,7 @@ function unlistedTenants({ callers = [], tenants }: ConfigurationFile): readonly
     const unlisted = caller.tenants === "*" ? [] : caller.tenants.filter((id) => !listed.has(id));
     return unlisted.map(
       (id) =>
-        `callers[${index}].tenants has ${JSON.stringify(id)}, which no entry of tenants is called`,
+        `callers[${index}].tenants has ${JSON.stringify(id)}, which is not listed in the tenants section; check its spelling`,
     );
   });
 }
@@ -84,8 +84,8 @@ function forbiddenLogins({ policies, tenants }: ConfigurationFile): readonly str
       return loginPolicy === "" || allowed.includes(loginPolicy)
         ? []
         : [
-            `tenants[${index}].policies has ${JSON.stringify(name)} and not ` +
-              `${JSON.stringify(loginPolicy)}, which is its login_policy: a login has to name another`,
+            `tenants[${index}].policies allows ${JSON.stringify(name)} but not its login_policy ` +
+              `${JSON.stringify(loginPolicy)}, so a login fails unless it names an allowed policy`,
           ];
     }),
   );

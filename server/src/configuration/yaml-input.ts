@@ -25,6 +25,13 @@ export function toInput(root: YamlValue, schema: Schema, templates: ReadonlySet<
   return Object.fromEntries(sections);
 }
 
+/** Returns the keys that the schema allows in the map at `path`. */
+export function keysAt(schema: Schema, [key, ...rest]: readonly PropertyKey[]): readonly string[] {
+  const inner = unwrap(schema);
+  if (key === undefined) return inner instanceof z.ZodObject ? Object.keys(inner.shape) : [];
+  return keysAt(inner instanceof z.ZodArray ? inner.element : fieldOf(inner, String(key)), rest);
+}
+
 /** Cuts a section after its first wrong entry: a schema would collect the errors of them all. */
 function untilFirstMistake(node: YamlValue, schema: Schema): YamlValue {
   const inner = unwrap(schema);

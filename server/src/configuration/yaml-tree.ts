@@ -89,7 +89,10 @@ class Resolver {
       return { kind: "scalar", value: node.value, text: node.source, offset, size };
     }
     if (node.tag !== undefined && !/:(?:map|seq)$/.test(node.tag)) {
-      throw new YamlFault(offset, "has a tag that no setting uses");
+      throw new YamlFault(
+        offset,
+        "has an unsupported YAML tag: remove the word that begins with !",
+      );
     }
     this.#count(1, offset);
     if (isSeq(node)) {
@@ -113,17 +116,21 @@ class Resolver {
     const [offset] = key.range;
     const name = this.read(key, false);
     if (name.kind !== "scalar") {
-      throw new YamlFault(offset, "has a list or a map as a key: is a {{ template }} unfilled?");
+      throw new YamlFault(
+        offset,
+        "has a list or a map as a key: check for an unfilled {{ template }} placeholder",
+      );
     }
-    if (seen.has(name.text)) throw new YamlFault(offset, "repeats a key of its map");
-    if (name.text === "__proto__") throw new YamlFault(offset, "has __proto__ as a key");
+    if (seen.has(name.text)) throw new YamlFault(offset, "has a duplicate key");
+    if (name.text === "__proto__")
+      throw new YamlFault(offset, "has __proto__ as a key, which is not allowed");
     return name.text;
   }
 
   #count(values: number, offset: number): void {
     this.#values += values;
     if (this.#values > VALUES_MAX) {
-      const message = `is beyond the limit of ${VALUES_MAX} values, with aliases expanded`;
+      const message = `exceeds the limit of ${VALUES_MAX} values, with aliases expanded`;
       throw new YamlFault(offset, message);
     }
   }

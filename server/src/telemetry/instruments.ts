@@ -36,7 +36,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{answer}",
     labels: ["outcome"],
-    meaning: "Answers of ValidateSession, and of each item of a batch",
+    meaning: "Validation results returned by this instance, counting each item of a batch",
     read: ({ outcomes }) => each(outcomes),
   },
   {
@@ -44,7 +44,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{refusal}",
     labels: ["outcome"],
-    meaning: "Refusals that SDKs found in answers they had, and reported",
+    meaning: "Validations that SDKs rejected from their caches and reported to this instance",
     read: ({ cacheRefusals }) => each(cacheRefusals),
   },
   {
@@ -52,7 +52,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{session}",
     labels: [],
-    meaning: "Sessions created by calls to this replica; repeats are not counted",
+    meaning: "Sessions created by calls to this instance, excluding idempotent retries",
     read: ({ sessionsCreated }) => [[sessionsCreated]],
   },
   {
@@ -60,7 +60,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{session}",
     labels: ["reason"],
-    meaning: "Sessions ended by calls to this replica; of a subject's, as many as were estimated",
+    meaning:
+      "Sessions ended by calls to this instance. Revoking all sessions of a subject adds an estimate of their number",
     // `increase` misses the first value of a series, and the first stolen token has to alert.
     read: ({ sessionsEnded }) => each(new Map([["token-reuse", 0], ...sessionsEnded])),
   },
@@ -69,7 +70,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{session}",
     labels: ["reason"],
-    meaning: "Sessions not created because a limit, a policy or a lack of room forbade it",
+    meaning: "CreateSession calls refused because of a limit, a policy or a full store",
     read: ({ sessionsRejected }) => each(sessionsRejected),
   },
   {
@@ -77,7 +78,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{answer}",
     labels: ["outcome"],
-    meaning: "Answers of RecoverSession: `valid` where a session was recovered",
+    meaning: "Results of RecoverSession. The outcome `valid` means that the session was recovered",
     read: ({ recoveries }) => each(recoveries),
   },
   {
@@ -86,7 +87,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["partition"],
     meaning:
-      "Sessions without a written end in the store; an end by a cutoff is written a while later, in the background",
+      "Sessions that the store has not marked as ended. Expired and bulk-revoked sessions count until a background task marks them",
     read: ({ sizes }) => byPartition(sizes, ({ liveSessions }) => liveSessions),
   },
   {
@@ -94,7 +95,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{session}",
     labels: ["partition"],
-    meaning: "Sessions whose expiry was written to the store, by any replica",
+    meaning: "Sessions that any instance has marked as expired in the store",
     read: ({ sizes }) => byPartition(sizes, ({ expiredSessions }) => expiredSessions),
   },
   {
@@ -103,7 +104,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "s",
     labels: ["partition"],
     meaning:
-      "Time of a partition ahead of its store's clock: above 0 that clock was set back, and deadlines move on without it",
+      "How far the partition's time is ahead of the Redis clock. A value above 0 means that the Redis clock was set back; sessions continue to age in the meantime",
     read: ({ sizes }) => byPartition(sizes, ({ aheadMs }) => aheadMs / 1_000),
   },
   {
@@ -111,7 +112,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{session}",
     labels: ["partition"],
-    meaning: "Session records in the store: the active ones, and ended ones until they are reaped",
+    meaning:
+      "Session records in the store, including ended sessions that the reaper has not deleted yet",
     read: ({ sizes }) => byPartition(sizes, ({ keptSessions }) => keptSessions),
   },
   {
@@ -120,7 +122,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["partition"],
     meaning:
-      "The most active sessions at once since the data began; partitions may have had theirs at different times",
+      "The highest number of active sessions that the partition has ever had. Partitions may have peaked at different times",
     read: ({ sizes }) => byPartition(sizes, ({ peakSessions }) => peakSessions),
   },
   {
@@ -129,7 +131,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["up_to"],
     meaning:
-      "Active sessions whose last recorded use is at most `up_to` seconds ago, estimated from a sample of each partition",
+      "Active sessions whose last recorded activity was at most `up_to` seconds ago, estimated from a sample of each partition",
     read: ({ sizes }) => idleBuckets(sizes),
   },
   {
@@ -137,7 +139,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{session}",
     labels: ["partition"],
-    meaning: "Records that the reaper of any replica deleted",
+    meaning: "Records of ended sessions that the reaper of any instance has deleted",
     read: ({ sizes }) => byPartition(sizes, ({ reapedSessions }) => reapedSessions),
   },
   {
@@ -146,7 +148,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "s",
     labels: ["partition"],
     meaning:
-      "Time for which the session that is due first has waited for the reaper; 0 where none is due",
+      "How long the most overdue session has waited for the reaper to mark it as expired or delete it; 0 if no session is overdue",
     read: ({ sizes }) => byPartition(sizes, ({ reaperLagMs }) => reaperLagMs / 1_000),
   },
   {
@@ -154,7 +156,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "By",
     labels: ["partition"],
-    meaning: "Memory of the whole Redis that has the partition: take the greatest, not the sum",
+    meaning:
+      "Memory used by the Redis node that holds the partition. Partitions share nodes, so take the maximum and not the sum",
     read: ({ sizes }) => byPartition(sizes, ({ memory }) => memory?.usedBytes),
   },
   {
@@ -162,7 +165,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "By",
     labels: ["partition"],
-    meaning: "Its `maxmemory`; 0 where it has none",
+    meaning:
+      "The `maxmemory` setting of the Redis node that holds the partition; 0 if there is no limit",
     read: ({ sizes }) => byPartition(sizes, ({ memory }) => memory?.limitBytes),
   },
   {
@@ -170,7 +174,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{session}",
     labels: ["partition"],
-    meaning: "Ended sessions that wait to be written to the archive",
+    meaning: "Ended sessions that are queued for the archive file",
     read: ({ sizes }) => byPartition(sizes, ({ archiveWaiting }) => archiveWaiting),
   },
   {
@@ -178,7 +182,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{session}",
     labels: [],
-    meaning: "Ended sessions that this replica wrote to its archive",
+    meaning: "Ended sessions that this instance has written to its archive file",
     read: ({ archiveExported }) => [[archiveExported]],
   },
   {
@@ -186,7 +190,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{session}",
     labels: [],
-    meaning: "Ended sessions of which this replica wrote to its archive that they were missed",
+    meaning:
+      "Ended sessions that were never archived, and that this instance reported as missed in its archive file",
     read: ({ archiveMissed }) => [[archiveMissed]],
   },
   {
@@ -194,7 +199,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "1",
     labels: [],
-    meaning: "1 while this replica cannot write its archive",
+    meaning: "1 while this instance cannot write to its archive file, otherwise 0",
     read: ({ archiveExportFails }) => [[Number(archiveExportFails)]],
   },
   {
@@ -202,7 +207,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{call}",
     labels: ["method", "reason"],
-    meaning: "Failed calls by the reason in their ErrorInfo",
+    meaning: "Failed calls, by the reason in their gRPC ErrorInfo",
     read: ({ callFailures }) => byMethod(callFailures),
   },
   {
@@ -210,7 +215,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{refusal}",
     labels: ["limit"],
-    meaning: "Calls, streams and connections refused at a limit, by its name in the file",
+    meaning:
+      "Calls, streams and connections refused because of a limit. The label is the limit's key in the configuration file",
     read: ({ limitRefusals }) => each(limitRefusals),
   },
   {
@@ -218,7 +224,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{call}",
     labels: ["rpc.method"],
-    meaning: "Calls refused because the replica had more work than it can do",
+    meaning: "Calls refused because the instance was overloaded",
     read: ({ callsShed }) => each(callsShed),
   },
   {
@@ -227,7 +233,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{call}",
     labels: [],
     meaning:
-      "Refused calls, and refusals of caches, that left no entry in the audit trail: too many, or no store",
+      "Denied calls, and rejections reported by SDKs, that were not recorded in the audit trail because there were too many or the store was unavailable",
     read: ({ deniedCallsDropped }) => [[deniedCallsDropped]],
   },
   {
@@ -236,7 +242,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{entry}",
     labels: ["partition", "stream"],
     meaning:
-      "Entries of the audit trail: `audit` has changes, `denied` refused calls, `expired` expiries",
+      "Entries in the audit trail. The stream `audit` records changes, `denied` records refused calls, and `expired` records expiries",
     read: ({ sizes }) => byTrail(sizes, ({ entries }) => entries),
   },
   {
@@ -244,7 +250,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "s",
     labels: ["partition", "stream"],
-    meaning: "Age of the oldest entry of the audit trail; 0 where there is none",
+    meaning: "Age of the oldest entry in the audit trail; 0 if the stream is empty",
     read: ({ sizes }) => byTrail(sizes, ({ oldestAgeMs }) => oldestAgeMs / 1000),
   },
   {
@@ -252,7 +258,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{entry}",
     labels: ["partition", "stream"],
-    meaning: "Audit entries that went before `audit_retention` was over: the trail was full",
+    meaning:
+      "Audit entries evicted before the end of `audit_retention` because the audit trail was full",
     read: ({ sizes }) => byTrail(sizes, ({ displaced }) => displaced),
   },
   {
@@ -260,7 +267,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{entry}",
     labels: ["partition", "stream"],
-    meaning: "Audit entries that went before a replica had written them to its file",
+    meaning: "Audit entries deleted before any instance had exported them to its audit file",
     read: ({ sizes }) => byTrail(sizes, ({ missed }) => missed),
   },
   {
@@ -268,7 +275,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{entry}",
     labels: [],
-    meaning: "Audit entries that this replica wrote to its file",
+    meaning: "Audit entries that this instance has written to its audit file",
     read: ({ auditExported }) => [[auditExported]],
   },
   {
@@ -276,7 +283,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "1",
     labels: [],
-    meaning: "1 while the file of the audit trail cannot be written, else 0; the log says why",
+    meaning:
+      "1 while this instance cannot write to its audit file, otherwise 0. The log gives the reason",
     read: ({ auditExportFails }) => [[auditExportFails ? 1 : 0]],
   },
   {
@@ -284,7 +292,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{call}",
     labels: [],
-    meaning: "Unary calls being worked on",
+    meaning: "Unary calls that this instance is processing",
     read: ({ callsInFlight }) => [[callsInFlight]],
   },
   {
@@ -293,7 +301,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "1",
     labels: ["source"],
     meaning:
-      "Shares of what the replica can take: `calls`, their `weight`, `event_loop`, `store`; from 0.5 of the largest calls are shed",
+      "Load as a fraction of its limit, for each source: `calls`, `weight`, `event_loop` and `store`. Load shedding starts when any source reaches 0.5",
     read: ({ loadShares }) => each(loadShares),
   },
   {
@@ -301,7 +309,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{connection}",
     labels: [],
-    meaning: "Connections open now, of callers and of strangers",
+    meaning: "Open gRPC connections, including unauthenticated ones",
     read: ({ connections }) => [[connections]],
   },
   {
@@ -309,7 +317,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "By",
     labels: [],
-    meaning: "Bytes of requests that are not whole and of replies that are not taken",
+    meaning:
+      "Bytes buffered for requests that are arriving or being processed, and for responses that clients have not read",
     read: ({ heldBytes }) => [[heldBytes]],
   },
   {
@@ -318,7 +327,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{call}",
     labels: ["result"],
     meaning:
-      "Revocations that asked for REPLICATED or EVERYWHERE: `reached`, or `short` where `achieved` was less",
+      "Revocations that waited for the propagation level REPLICATED or EVERYWHERE. The result is `reached`, or `short` if the call returned before reaching that level",
     read: ({ propagationWaits }) => each(propagationWaits),
   },
   {
@@ -326,7 +335,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{event}",
     labels: [],
-    meaning: "Events appended to the revocation log by calls to this replica",
+    meaning: "Events appended to the revocation log by calls to this instance",
     read: ({ eventsAppended }) => [[eventsAppended]],
   },
   {
@@ -334,7 +343,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{event}",
     labels: ["partition"],
-    meaning: "Sequence of the newest event, as this replica last read it; restarts at a generation",
+    meaning:
+      "Sequence number of the newest event that this instance has read from the revocation log. It restarts with each generation",
     read: ({ feeds }) => byPartition(feeds, ({ head }) => head?.sequence),
   },
   {
@@ -342,7 +352,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "us",
     labels: ["partition"],
-    meaning: "Generation of the log, an instant since 1970; a change is a failover or a restore",
+    meaning:
+      "Generation of the revocation log, as a Unix time in microseconds. A change means that Redis may have lost writes, as in a failover or a restore",
     read: ({ feeds }) => byPartition(feeds, ({ head }) => head?.generation),
   },
   {
@@ -350,7 +361,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{event}",
     labels: ["partition"],
-    meaning: "Events the log still has: what a client may miss and resume without a reset",
+    meaning:
+      "Events retained in the revocation log. A client that misses more events than this is reset",
     read: ({ sizes }) => byPartition(sizes, ({ logEvents }) => logEvents),
   },
   {
@@ -358,7 +370,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{event}",
     labels: ["partition"],
-    meaning: "Events in this replica's memory: what a watcher may miss without a read of the log",
+    meaning:
+      "Recent revocation events that this instance buffers in memory. A watch stream that is further behind is served from Redis",
     read: ({ feeds }) => byPartition(feeds, ({ ringEvents }) => ringEvents),
   },
   {
@@ -366,7 +379,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "s",
     labels: ["partition"],
-    meaning: "Time since the log was last read; beyond 1 the replica is not ready",
+    meaning:
+      "Time since this instance last read the partition's revocation log. Above 1 second, the instance is not ready",
     read: ({ feeds }) => byPartition(feeds, ({ ageMs }) => ageMs / 1000),
   },
   {
@@ -374,7 +388,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{pull}",
     labels: ["result"],
-    meaning: "Reads of the log by the tails, `ok` or `failed`",
+    meaning:
+      "Reads with which this instance checks the revocation log for new events, by result: `ok` or `failed`",
     read: ({ pulls }) => each(pulls),
   },
   {
@@ -382,7 +397,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{restart}",
     labels: [],
-    meaning: "Times the memory of a partition began anew: another generation, or a hole",
+    meaning:
+      "Times that this instance discarded a partition's buffered revocation events, because the log had a new generation or a gap",
     read: ({ tailRestarts }) => [[tailRestarts]],
   },
   {
@@ -390,7 +406,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{stream}",
     labels: ["state"],
-    meaning: "Open watch streams: `live`, `catching-up` or `lagging`",
+    meaning: "Open watch streams, by state: `live`, `catching-up` or `lagging`",
     read: ({ watchers }) => each(watchers),
   },
   {
@@ -398,7 +414,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{event}",
     labels: [],
-    meaning: "Events that the watcher furthest behind has still to be told",
+    meaning: "Revocation events not yet sent to the watch stream that is furthest behind",
     read: ({ watcherLagEvents }) => [[watcherLagEvents]],
   },
   {
@@ -414,7 +430,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{stream}",
     labels: ["cause"],
-    meaning: "Watch streams closed: `ended` by the client, `drained`, `too-slow` or `behind`",
+    meaning:
+      "Watch streams closed, by cause: `ended` (the client disconnected), `drained` (shutdown or maximum age), `too-slow` (the client stopped reading) or `behind` (this instance lagged behind the client)",
     read: ({ watchersClosed }) => each(watchersClosed),
   },
   {
@@ -422,7 +439,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{reset}",
     labels: ["reason"],
-    meaning: "Partitions whose watcher or Sync could not resume and was reset",
+    meaning:
+      "Times that a client could not resume a partition's revocation log from its position, and had to revalidate its cached sessions",
     read: ({ resets }) => each(resets),
   },
   {
@@ -430,7 +448,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{sync}",
     labels: [],
-    meaning: "Syncs answered",
+    meaning: "SyncRevocations calls that this instance has answered",
     read: ({ syncs }) => [[syncs]],
   },
   {
@@ -438,7 +456,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{answer}",
     labels: [],
-    meaning: "Stale answers that clients say they accepted while nobody could be asked",
+    meaning:
+      "Validations that SDKs report having accepted beyond the staleness bound while the authority was unavailable (`maxStaleOnErrorMs`)",
     read: ({ staleAccepts }) => [[staleAccepts]],
   },
   {
@@ -446,7 +465,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "1",
     labels: ["store"],
-    meaning: "1 while there is a connection to the store, else 0",
+    meaning: "1 while this instance is connected to its store, otherwise 0",
     read: ({ storeIsConnected, store }) => [[storeIsConnected ? 1 : 0, store]],
   },
   {
@@ -454,7 +473,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{partition}",
     labels: [],
-    meaning: "Partitions answered for; one is closed from a break until it was read again",
+    meaning:
+      "Partitions that this instance is serving, out of 16. After a Redis connection breaks, a partition is not served until its revocation log has been read again",
     read: ({ storeOpenPartitions }) => [[storeOpenPartitions]],
   },
   {
@@ -463,7 +483,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: [],
     meaning:
-      "Sessions that the store was asked about and has not answered, also where nobody waits",
+      "Redis commands that await a reply, including those that have timed out. A command counts once for each session that it covers",
     read: ({ storeOutstanding }) => [[storeOutstanding]],
   },
   {
@@ -471,7 +491,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{break}",
     labels: [],
-    meaning: "Times a connection to the store broke or changed hands",
+    meaning: "Times that a Redis connection broke or moved to another Redis server",
     read: ({ storeBreaks }) => [[storeBreaks]],
   },
   {
@@ -479,7 +499,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{event}",
     labels: [],
-    meaning: "Revocations that the store lost in a failover and this replica remembered",
+    meaning: "Revocations that Redis lost in a failover and that this instance still had in memory",
     read: ({ storeEventsLost }) => [[storeEventsLost]],
   },
   {
@@ -487,7 +507,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{event}",
     labels: [],
-    meaning: "Those of them that this replica was the first to say again",
+    meaning:
+      "Revocations lost in a failover that this instance replayed to Redis before any other instance did",
     read: ({ storeEventsReasserted }) => [[storeEventsReasserted]],
   },
   {
@@ -495,7 +516,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{check}",
     labels: [],
-    meaning: "Checks for which the doctor refuses this Redis, as seen last; the log names them",
+    meaning:
+      "Safety checks of `coatcheck doctor` that Redis failed when this instance last ran them. The log names the checks",
     read: ({ storeUnfitChecks }) => [[storeUnfitChecks.length]],
   },
   {
@@ -503,7 +525,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "1",
     labels: [],
-    meaning: "1 while the health service says SERVING, else 0",
+    meaning: "1 while the gRPC health service reports SERVING, otherwise 0",
     read: ({ isReady }) => [[isReady ? 1 : 0]],
   },
   {
@@ -511,7 +533,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "By",
     labels: ["kind"],
-    meaning: "Memory of the process: `resident`, `heap` in use, `external` buffers",
+    meaning:
+      "Memory used by the process, by kind: `resident` (RSS), `heap` or `external` (buffers)",
     read: ({ memory }) => each(memory),
   },
   {
@@ -519,7 +542,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "s",
     labels: [],
-    meaning: "Processor time of the process, of user and system together",
+    meaning: "User and system CPU time used by the process",
     read: ({ cpuSeconds }) => [[cpuSeconds]],
   },
   {
@@ -527,7 +550,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "1",
     labels: [],
-    meaning: "Share of the time since the last scrape in which the event loop was busy",
+    meaning: "Fraction of the time since the last scrape during which the event loop was busy",
     read: ({ eventLoopUtilization }) => [[eventLoopUtilization]],
   },
   {
@@ -536,7 +559,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "s",
     labels: ["certificate"],
     meaning:
-      "Expiry since 1970 of the certificates in use: the first in the `server` chain, the last in `client-ca`",
+      "Unix time at which the certificates in use expire: the earliest expiry in the `server` chain, and the latest among the `client-ca` certificates",
     read: ({ certificateExpiries }) => each(certificateExpiries),
   },
   {
@@ -544,7 +567,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{call}",
     labels: [],
-    meaning: "Calls that got a span; at a rate of `traced_calls_max` others went without",
+    meaning:
+      "Calls that were traced. If the rate reaches `traced_calls_max`, further calls are not traced",
     read: ({ tracedCalls }) => [[tracedCalls]],
   },
   {
@@ -552,7 +576,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "1",
     labels: ["version", "store"],
-    meaning: "Always 1; the labels say what is running",
+    meaning: "Always 1. The labels give the server version and the kind of store",
     read: ({ version, store }) => [[1, version, store]],
   },
 ];
@@ -564,14 +588,16 @@ export const MEASURED = {
     kind: "histogram",
     unit: "s",
     labels: ["rpc.method", "rpc.response.status_code"],
-    meaning: "Time from a call's arrival in its handler to its status; a stream counts at its end",
+    meaning:
+      "Time from the start of a call's handler until its status is sent. A stream is counted when it ends",
   },
   scripts: {
     name: "coatcheck_script_duration_seconds",
     kind: "histogram",
     unit: "s",
     labels: ["script", "result"],
-    meaning: "Time from sending a script to Redis to its answer: `ok`, `refused` or `unknown`",
+    meaning:
+      "Time from sending a Lua script to Redis until its reply. The result is `ok`, `refused` (nothing was applied) or `unknown` (the script may have been applied)",
   },
   sessions: {
     name: "coatcheck_session_duration_seconds",
@@ -579,7 +605,7 @@ export const MEASURED = {
     unit: "s",
     labels: [],
     meaning:
-      "Time from creation to end, of the sessions of all replicas that were not replaced by another",
+      "Lifetime of ended sessions, across all instances. Sessions that were replaced by a new session are excluded",
   },
 } as const satisfies Readonly<Record<string, Instrument>>;
 

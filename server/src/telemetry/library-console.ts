@@ -22,7 +22,10 @@ export function takeConsole(log: Log): void {
   // Node's own listener prints them.
   process.removeAllListeners("warning");
   process.on("warning", (warning) => {
-    log.warn({ at: traceOf(warning) }, "Node gave a warning, whose text is left out");
+    log.warn(
+      { at: traceOf(warning) },
+      "Node gave a warning; its text is omitted because it could contain a secret",
+    );
   });
 }
 
@@ -30,9 +33,12 @@ function write(log: Log, text: string): void {
   if (NO_PASSWORD_ASKED.some((part) => text.includes(part))) {
     log.warn(
       {},
-      "Redis asks for no password, and was given one: whoever reaches it may do everything",
+      "Redis asks for no password although one is configured, so anyone who can reach Redis has full access; set requirepass or an ACL password in Redis",
     );
   } else {
-    log.warn({}, "a library printed something, which is left out");
+    log.warn(
+      {},
+      "a library wrote a message to the console; its text is omitted because it could contain a secret",
+    );
   }
 }

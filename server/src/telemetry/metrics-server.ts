@@ -119,7 +119,10 @@ function sharedScrape(metrics: Metrics, log: Log): Scrape {
     underway ??= metrics
       .scrape()
       .catch((error: unknown) => {
-        log.error({ at: traceOf(error) }, "the metrics cannot be read");
+        log.error(
+          { at: traceOf(error) },
+          "collecting the metrics failed, so the scrape gets HTTP status 500",
+        );
         return undefined;
       })
       .finally(() => {
@@ -162,8 +165,14 @@ async function listenOn(
   { host, port }: MetricsServerOptions["listen"],
 ): Promise<number> {
   return await new Promise<number>((resolve, reject) => {
-    server.once("error", () => {
-      reject(new Error(`Cannot serve metrics on ${host}:${port}: the address cannot be had`));
+    server.once("error", ({ code = "unknown error" }: NodeJS.ErrnoException) => {
+      const why =
+        code === "EADDRINUSE" ? "the port is already in use" : "binding the address failed";
+      reject(
+        new Error(
+          `Cannot serve metrics on ${host}:${port}: ${why} (${code}); choose another address`,
+        ),
+      );
     });
     server.listen({ host, port }, () => {
       // Scrapes do not keep a process alive that is done.

@@ -81,7 +81,10 @@ export function startOtlpExport(
   function warn(): void {
     if (systemClock.monotonicMs() - warnedAtMs < WARN_INTERVAL_MS) return;
     warnedAtMs = systemClock.monotonicMs();
-    log.warn({}, "telemetry was dropped: the collector did not take it");
+    log.warn(
+      {},
+      "telemetry was dropped because the export to the OpenTelemetry collector failed; check the collector and the OTEL_EXPORTER_OTLP_ variables",
+    );
   }
   setGlobalErrorHandler(warn);
   const reader =

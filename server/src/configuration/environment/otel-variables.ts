@@ -57,7 +57,7 @@ function missedBound(name: string, value: string): string | undefined {
   }
   if (!NUMBERS.test(name)) return undefined;
   const number = Number(value);
-  if (name.endsWith("_ARG")) return number >= 0 && number <= 1 ? undefined : "from 0 to 1";
+  if (name.endsWith("_ARG")) return number >= 0 && number <= 1 ? undefined : "a number from 0 to 1";
   return number >= 0 ? undefined : "a number without a unit; times are in milliseconds";
 }
 

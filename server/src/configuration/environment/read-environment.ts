@@ -124,14 +124,14 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
   });
   if (lacks.tls) {
     throw new EnvironmentError(
-      `Cannot set COATCHECK_LISTEN to ${variables.COATCHECK_LISTEN}: without TLS only loopback ` +
-        "is served, unless COATCHECK_DANGEROUS_PLAINTEXT=1",
+      `Cannot set COATCHECK_LISTEN to ${variables.COATCHECK_LISTEN}: a non-loopback address needs TLS. ` +
+        "Set COATCHECK_TLS_CERT and COATCHECK_TLS_KEY, or COATCHECK_DANGEROUS_PLAINTEXT=1 on a trusted network",
     );
   }
   if (lacks.store) {
     throw new EnvironmentError(
-      `Cannot set COATCHECK_LISTEN to ${variables.COATCHECK_LISTEN}: the memory store serves ` +
-        "loopback only; set COATCHECK_REDIS_URL",
+      `Cannot set COATCHECK_LISTEN to ${variables.COATCHECK_LISTEN}: the memory store can only ` +
+        "be used on a loopback address. Set COATCHECK_REDIS_URL to store sessions in Redis",
     );
   }
   return Object.freeze({
@@ -176,7 +176,9 @@ function readOurs(environment: NodeJS.ProcessEnv): Record<string, string> {
     if (value === undefined || isShadowed || !OURS.test(name) || isServiceLink(name, value))
       continue;
     if (value.includes("-----BEGIN")) {
-      throw new EnvironmentError(`Cannot use ${name}: it holds PEM text; give the path of a file`);
+      throw new EnvironmentError(
+        `Cannot use ${name}: it contains PEM text. Save the text in a file and set the variable to its path`,
+      );
     }
     given[name] = isPathVariable(name) ? cleanPath(value) : cleanValue(value);
   }
@@ -227,8 +229,8 @@ function readTls(variables: z.output<typeof schema>): TlsFiles | undefined {
   }
   if (certPath !== undefined || keyPath !== undefined || clientCaPath !== undefined) {
     throw new EnvironmentError(
-      "Cannot use TLS: COATCHECK_TLS_CERT and COATCHECK_TLS_KEY must both be set, also for " +
-        "COATCHECK_TLS_CLIENT_CA",
+      "Cannot use TLS: COATCHECK_TLS_CERT and COATCHECK_TLS_KEY must both be set if " +
+        "any COATCHECK_TLS_ variable is set",
     );
   }
   return undefined;
@@ -239,7 +241,7 @@ function readRedisCa(variables: z.output<typeof schema>): string | undefined {
   const caPath = variables.COATCHECK_REDIS_CA;
   if (caPath !== undefined && variables.COATCHECK_REDIS_URL?.startsWith("rediss") !== true) {
     throw new EnvironmentError(
-      "Cannot use COATCHECK_REDIS_CA: COATCHECK_REDIS_URL must be rediss://",
+      "Cannot use COATCHECK_REDIS_CA: it only applies to Redis over TLS, so COATCHECK_REDIS_URL must begin with rediss://",
     );
   }
   return caPath;
@@ -251,8 +253,8 @@ function readRedisPasswordPath(variables: z.output<typeof schema>): string | und
   const url = variables.COATCHECK_REDIS_URL;
   if (passwordPath !== undefined && (url === undefined || PASSWORD_IN_URL.test(url))) {
     throw new EnvironmentError(
-      "Cannot use COATCHECK_REDIS_PASSWORD_FILE: COATCHECK_REDIS_URL must be set and hold no " +
-        "password; a user goes before a colon, redis://user:@host",
+      "Cannot use COATCHECK_REDIS_PASSWORD_FILE: COATCHECK_REDIS_URL must be set and must not " +
+        "contain a password. To give only a user name, write redis://user:@host",
     );
   }
   return passwordPath;
@@ -265,7 +267,7 @@ function explain(
   const [issue] = issues;
   if (issue?.code === "unrecognized_keys") {
     return new EnvironmentError(
-      `Cannot use ${issue.keys.join(", ")}: there is no such variable; known are ` +
+      `Unknown environment variable ${issue.keys.join(", ")}. Valid variables: ` +
         Object.keys(VARIABLES).join(", "),
     );
   }
@@ -298,7 +300,7 @@ function parseRedisUrl(text: string | undefined): string | undefined {
     // The value is left out: it may be a URL with a password and one wrong letter (INC-15).
     throw new EnvironmentError(
       "Cannot use COATCHECK_REDIS_URL: it must begin with redis://, rediss://, " +
-        "redis[s]+sentinel:// or redis[s]+cluster://, and hold no space (write %20)",
+        "redis[s]+sentinel:// or redis[s]+cluster://, and must not contain a space (write %20)",
     );
   }
   return text;

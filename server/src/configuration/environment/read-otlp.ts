@@ -52,7 +52,7 @@ function readMetrics(read: Read, refuse: Refuse): OtlpSettings["metrics"] {
   const { min, max } = INTERVAL_MS;
   const intervalMs = Number(read("OTEL_METRIC_EXPORT_INTERVAL") ?? INTERVAL_MS.default);
   if (!(intervalMs >= min && intervalMs <= max)) {
-    refuse("OTEL_METRIC_EXPORT_INTERVAL", `${min} to ${max} ms`);
+    refuse("OTEL_METRIC_EXPORT_INTERVAL", `a number of milliseconds from ${min} to ${max}`);
   }
   return { protocol, intervalMs };
 }

@@ -2,110 +2,121 @@ import { formatDuration } from "../../base/duration.js";
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
 import { LOG_LEVELS } from "../../telemetry/logging.js";
 
-/** One variable, as messages and documents describe it. */
+/** The description of an environment variable, for errors, help and docs. */
 export interface VariableDefinition {
-  /** The value where it is not set. Absent: it has none, and the meaning says what holds then. */
+  /** The default value. If there is none, `meaning` describes the behaviour without the variable. */
   readonly default?: string;
-  /** The values it takes, in words that fit after "it must be". */
+  /** The allowed values, phrased to follow "it must be". */
   readonly bound: string;
   readonly meaning: string;
 }
 
-/** The address of an authority whose environment names none. */
+/** The default of `COATCHECK_LISTEN`. */
 export const DEFAULT_ADDRESS = "127.0.0.1:7443";
 
-const HOST_AND_PORT = "host:port with a port up to 65535, and brackets around an IPv6 address";
-const PEM = "the path of a file in PEM";
+const HOST_AND_PORT = "host:port, with a port from 0 to 65535 and an IPv6 address in brackets";
+const PEM = "the path of a PEM file";
 const FLAG = { default: "0", bound: "0 or 1, false or true, no or yes, off or on" } as const;
 
-/** Every variable of the authority. Messages, documents and the defaults are made from it. */
+/** Every environment variable of the authority. It supplies the defaults, errors, help and docs. */
 export const VARIABLES = {
   COATCHECK_LISTEN: {
     default: DEFAULT_ADDRESS,
     bound: HOST_AND_PORT,
-    meaning: "The address that is served. Port 0 is any free one",
+    meaning: "The address on which the authority listens for gRPC calls. Port 0 picks a free port",
   },
   COATCHECK_REDIS_URL: {
     bound: "`redis[s]://…`, `redis[s]+sentinel://h1,h2/name` or `redis[s]+cluster://h1,h2`",
-    meaning: "The Redis that keeps the sessions. Without it: the memory store",
+    meaning:
+      "The Redis that stores the sessions. If unset, sessions are stored in memory and are lost when the process stops",
   },
   COATCHECK_NAMESPACE: {
     default: "cc:",
-    bound: "1 to 32 of A-Z a-z 0-9 _ . - and a colon",
-    meaning: "The beginning of every Redis key",
+    bound: "1 to 32 characters from A-Z a-z 0-9 _ . - followed by a colon",
+    meaning: "The prefix of every Redis key, so that several deployments can share a Redis",
   },
   COATCHECK_REFLECTION: {
     ...FLAG,
-    meaning: "`1` serves the schemas to grpcurl and the like",
+    meaning: "Enables gRPC server reflection, for tools such as grpcurl",
   },
   COATCHECK_DANGEROUS_PLAINTEXT: {
     ...FLAG,
-    meaning: "`1` serves other addresses than loopback without TLS, and without callers",
+    meaning:
+      "Allows listening on a non-loopback address without TLS, and then also without configured callers. Use it only on a trusted network",
   },
   COATCHECK_DANGEROUS_REDIS: {
     ...FLAG,
     meaning:
-      "`1` starts on a Redis that `coatcheck doctor` refuses, which may lose revocations, and warns",
+      "Starts with a warning even if Redis fails the safety checks of `coatcheck doctor`. Such a Redis can lose revocations",
   },
   COATCHECK_METRICS_LISTEN: {
-    bound: "a port of this machine, or host:port",
-    meaning: "The address for Prometheus. Without it: no metrics",
+    bound: "host:port, or only a port for 127.0.0.1",
+    meaning:
+      "The address on which Prometheus metrics are served, at `/metrics`. If unset, they are not served",
   },
   COATCHECK_NO_AUDIT: {
     ...FLAG,
-    meaning: "Writes nothing to the audit trail, so nobody can tell later who did what",
+    meaning:
+      "Stops this instance from writing to the audit trail, so its changes to sessions cannot be traced to a caller",
   },
   COATCHECK_ARCHIVE_FILE: {
     bound: "the path of a file",
     meaning:
-      "The [archive](../operations/audit.md#archive-ended-sessions) of ended sessions, as JSON lines. Without it: none",
+      "A file to which ended sessions are appended as JSON lines. If unset, this instance writes no archive",
   },
   COATCHECK_AUDIT_FILE: {
     bound: "the path of a file",
     meaning:
-      "A second place for the audit trail, as [JSON lines](../operations/audit.md#export-the-trail-to-a-file). Without it: none",
+      "A file to which the audit trail is exported as JSON lines. If unset, this instance does not export the trail",
   },
   COATCHECK_LOG_LEVEL: {
     default: "info",
     bound: `one of ${LOG_LEVELS.join(", ")}`,
-    meaning: "The least level that is logged, in JSON lines on stderr",
+    meaning: "The minimum level of the log, which is written to stderr as JSON lines",
   },
   COATCHECK_MAX_STALENESS: {
     default: formatDuration(MAX_STALENESS_MS.default),
     bound:
       `a duration from ${formatDuration(MAX_STALENESS_MS.min)} to ` +
       `${formatDuration(MAX_STALENESS_MS.max)}; a number without a unit is milliseconds`,
-    meaning: "The bound L: how long a cache may go on accepting. Lower costs more Syncs",
+    meaning:
+      "The staleness bound L: the longest time for which a cache may accept a revoked session. A lower value makes SDKs poll the authority more often",
   },
   COATCHECK_TLS_CERT: {
     bound: PEM,
-    meaning: "The authority's certificate, then those up to its issuer's root. Without: plaintext",
+    meaning:
+      "The authority's TLS certificate, followed by any intermediate certificates. If unset, the authority serves plaintext",
   },
-  COATCHECK_TLS_KEY: { bound: PEM, meaning: "The key of that certificate; both or neither" },
+  COATCHECK_TLS_KEY: {
+    bound: PEM,
+    meaning: "The private key for `COATCHECK_TLS_CERT`. Set both variables or neither",
+  },
   COATCHECK_TLS_CLIENT_CA: {
     bound: PEM,
-    meaning: "The signers of clients' certificates. Given, every client must bring one",
+    meaning:
+      "The CA certificates that verify client certificates. If set, every client must present a certificate (mutual TLS)",
   },
   COATCHECK_REDIS_CA: {
     bound: PEM,
     meaning:
-      "The signers of the certificates of a `rediss://` Redis and its Sentinels. Without: the system's",
+      "The CA certificates that verify a `rediss://` Redis and its Sentinels. If unset, Node's default CA certificates are used",
   },
   COATCHECK_REDIS_PASSWORD_FILE: {
     bound: "the path of a file",
     meaning:
-      "The password for Redis and nothing else. The URL then names the user alone, `redis://user:@host`",
+      "A file that contains only the Redis password. The URL must then have no password; give a user name as `redis://user:@host`",
   },
   COATCHECK_CONFIG: {
-    bound: "the path of a file in YAML",
-    meaning: "The configuration file. Without it: no callers, the default policy and limits",
+    bound: "the path of a YAML file",
+    meaning:
+      "The configuration file, with policies, tenants, callers and limits. If unset, callers are not authenticated and the defaults apply",
   },
 } as const satisfies Readonly<Record<string, VariableDefinition>>;
 
 /** The name of one variable. */
 export type VariableName = keyof typeof VARIABLES;
 
-/** The bound of a variable, in words that fit after "it must be". */
+/** Returns the allowed values of a variable, phrased to follow "it must be". */
 export function boundOf(name: string): string {
   const definitions: Readonly<Record<string, VariableDefinition>> = VARIABLES;
   return definitions[name]?.bound ?? "text";

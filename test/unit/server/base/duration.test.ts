@@ -33,11 +33,11 @@ describe("a duration", () => {
   it.each([
     ...["", "1", "s", "-1s", "1s1s", "30m1h", "1h30", "1,5h", "1234567890s", "1__proto__"],
     ...["1M", "P1M", "1 month", "1y", "0.5ms", "P", "5m ago"],
-  ])("is not %j", (text) => {
+  ])("is rejected if it is written as %j", (text) => {
     expect(parseDuration(text)).toBeNaN();
   });
 
-  it("is read as it was written", () => {
+  it("parses to the same value after it is formatted", () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 999_999_999 }), (ms) => {
         expect(parseDuration(formatDuration(ms))).toBe(ms);

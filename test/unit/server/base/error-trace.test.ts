@@ -21,11 +21,11 @@ describe("traceOf", () => {
     ["fields", Object.assign(new Error("x"), { command: { args: [CANARY] } })],
     ["a text", CANARY],
     ["an object", { message: CANARY, stack: `    at ${CANARY}` }],
-  ])("tells nothing of %s (S-44)", (_name, thrown) => {
+  ])("does not reveal %s (S-44)", (_name, thrown) => {
     expect(traceOf(thrown, 10)).not.toContain(CANARY);
   });
 
-  it("tells no frame where the message was changed afterwards", () => {
+  it("returns no stack frames if the message was changed after the error was created", () => {
     const error = new Error("first");
     error.stack = `Error: first\n    at ${CANARY}\n    at somewhere (file:1:1)`;
     error.message = "second";
@@ -37,7 +37,7 @@ describe("traceOf", () => {
     ["undefined", undefined],
     ["a number", 1],
     ["null", null],
-  ])("says of what type %s is", (_name, thrown) => {
+  ])("returns only the type of the thrown value %s", (_name, thrown) => {
     expect(traceOf(thrown, 1)).toBe(typeof thrown);
   });
 });

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../fixtures/manual-clock.js";
 
-describe("a state that is told", () => {
+describe("StateReport", () => {
   let clock: ManualClock;
   let told: ReportedState[];
   let report: StateReport;
@@ -19,7 +19,7 @@ describe("a state that is told", () => {
     return told.map(({ trouble, troubledMs }) => `${trouble ?? "well"} ${troubledMs}`);
   }
 
-  it("is told once for each change, with the time it was in trouble", () => {
+  it("reports each change once, with the duration of the problem", () => {
     clock.advance(40);
     report.note(undefined);
     report.note(undefined);
@@ -34,14 +34,14 @@ describe("a state that is told", () => {
     expect(lines()).toEqual(["well 40", "away 0", "locked 20000", "well 21000"]);
   });
 
-  it("is told at its first trouble, counted from the beginning", () => {
+  it("measures the first problem from the creation of the report", () => {
     clock.advance(500);
     report.note("away");
 
     expect(lines()).toEqual(["away 500"]);
   });
 
-  it("is told again every minute while a trouble stays, and never while all is well", () => {
+  it("repeats a continuing problem every minute, and never repeats a healthy state", () => {
     report.note("away");
     for (let second = 0; second < 150; second += 1) {
       clock.advance(1_000);
@@ -55,7 +55,7 @@ describe("a state that is told", () => {
     expect(told.map(({ isRepeat }) => isRepeat)).toEqual([false, true, true, false]);
   });
 
-  it("that flaps is told five times and then every 15 s, and says what it left out", () => {
+  it("reports a flapping state five times and then every 15 s, with the number of suppressed changes", () => {
     for (let change = 0; change < 610; change += 1) {
       report.note(change % 2 === 0 ? "away" : undefined);
       clock.advance(100);
@@ -74,7 +74,7 @@ describe("a state that is told", () => {
     }
   }
 
-  it("tells the last change late where there were too many, though nobody notes it again", () => {
+  it("reports the last suppressed change later, even without another call of note()", () => {
     flap(6);
     expect(told.at(-1)?.trouble).toBe("away");
 
@@ -84,7 +84,7 @@ describe("a state that is told", () => {
     expect(told.at(-1)).toMatchObject({ trouble: undefined, changesUntold: 0 });
   });
 
-  it("tells late also what came and went, with the number of changes", () => {
+  it("later reports suppressed changes that cancelled each other out, with their number", () => {
     flap(7);
     expect(told).toHaveLength(5);
 
@@ -94,7 +94,7 @@ describe("a state that is told", () => {
     expect(told.at(-1)).toMatchObject({ trouble: "away", isRepeat: true, changesUntold: 1 });
   });
 
-  it("says of a trouble that is told late as over how long it lasted, not when it is told", () => {
+  it("excludes the rate limit's delay from the reported duration of a problem", () => {
     flap(5);
     clock.advance(2_000);
     report.note(undefined);
@@ -104,7 +104,7 @@ describe("a state that is told", () => {
     expect(lines().at(-1)).toBe("well 2000");
   });
 
-  it("tells nothing after its end, and leaves no timer", () => {
+  it("reports nothing and leaves no timer after stop()", () => {
     flap(6);
 
     report.stop();

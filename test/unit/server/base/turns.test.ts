@@ -1,8 +1,8 @@
 import { Turns } from "#server/base/turns.js";
 import { describe, expect, it } from "vitest";
 
-describe("turns", () => {
-  it("do the work on one key one after another, in order", async () => {
+describe("Turns", () => {
+  it("runs the tasks for one key sequentially, in order", async () => {
     const turns = new Turns();
     const seen: string[] = [];
     const works = ["a", "b", "c"].map((name) =>
@@ -18,7 +18,7 @@ describe("turns", () => {
     expect(seen).toEqual(["a begins", "a ends", "b begins", "b ends", "c begins", "c ends"]);
   });
 
-  it("of one key do not wait for another", async () => {
+  it("does not make a task wait for tasks with another key", async () => {
     const turns = new Turns();
     let release: () => void = () => undefined;
     const held = turns.take("held", () => new Promise<void>((resolve) => (release = resolve)));
@@ -28,7 +28,7 @@ describe("turns", () => {
     await held;
   });
 
-  it("go on after work that failed, which only its asker is told, and keep nothing (R8)", async () => {
+  it("rejects only the caller of a failed task, runs the next task, and retains no key (R8)", async () => {
     const turns = new Turns();
     const failed = turns.take("key", () => Promise.reject(new Error("broken")));
     const next = turns.take("key", () => Promise.resolve("done"));

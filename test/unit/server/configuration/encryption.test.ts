@@ -18,13 +18,19 @@ function newKey(bytes = 32) {
   return { id: "a", file };
 }
 
-describe("the keys of a configuration", () => {
+describe("encryption keys", () => {
   it.each([
-    ["keys[0].file: it must hold 32 bytes in base64", { keys: [newKey(16)] }],
+    [
+      "keys[0].file: it must contain 32 bytes in base64 (44 characters), but has 24 characters. Create a key with: openssl rand -base64 32",
+      { keys: [newKey(16)] },
+    ],
     ["keys[0].file: it cannot be read (ENOENT)", { keys: [{ id: "a", file: "a pasted key" }] }],
-    ["keys[1].id: it must be named once in the file", { keys: [newKey(), newKey()] }],
+    [
+      "keys[1].id: it must be unique, but an earlier key has the same id",
+      { keys: [newKey(), newKey()] },
+    ],
     ["write_key: it must be the id of one of encryption.keys", { keys: [], write_key: "a" }],
-  ])("are refused without a word of them: %s", (why, section) => {
+  ])("are rejected with an error that shows neither key nor path: %s", (why, section) => {
     expect(() => readKeyring(section)).toThrow(new RangeError(`encryption.${why}`));
   });
 
@@ -39,9 +45,11 @@ describe("the keys of a configuration", () => {
     ).toEqual(key);
   });
 
-  it("keep their ids while the process runs", () => {
+  it("cannot change on reload unless the id changes too", () => {
     const before = readKeyring({ keys: [newKey()] });
 
-    expect(() => readKeyring({ keys: [newKey()] }, before)).toThrow("it must be a new id");
+    expect(() => readKeyring({ keys: [newKey()] }, before)).toThrow(
+      "the key file has changed, but the id has not",
+    );
   });
 });

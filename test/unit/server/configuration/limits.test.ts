@@ -13,7 +13,7 @@ const SOME = { hasCallers: true };
 const PER_CALLER = LIMIT_NAMES.filter((name) => LIMITS[name].perCaller === true);
 
 describe("the limits", () => {
-  it("leave every local caller alone until callers are configured or a limit is set", () => {
+  it("are off per caller unless callers are configured or the limit is set explicitly", () => {
     const local = resolveLimits({}, NONE);
 
     expect(PER_CALLER.map((name) => local[name])).toEqual(PER_CALLER.map(() => 0));
@@ -21,7 +21,7 @@ describe("the limits", () => {
     expect(PER_CALLER).toContain("createsPerCallerMax");
   });
 
-  it("have their defaults where callers are configured", () => {
+  it("have their defaults if callers are configured", () => {
     const limits = resolveLimits({}, SOME);
 
     expect(limits).toEqual(
@@ -69,7 +69,7 @@ describe("the limits section of the file", () => {
     expect(limitsSchema.safeParse({ createsPerCallerMax: 1 }).success).toBe(false);
   });
 
-  it("reads back what the table writes", () => {
+  it("accepts the values as the reference table formats them", () => {
     for (const name of LIMIT_NAMES) {
       const written = formatLimit(name, LIMITS[name].default);
       const value = name.endsWith("Ms") ? written : Number(written);

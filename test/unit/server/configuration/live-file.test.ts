@@ -68,7 +68,7 @@ function written(text = GOOD): LiveFile<string> {
 }
 
 describe("LiveFile", () => {
-  it("has the new settings in one step and then tells of them", () => {
+  it("replaces the settings atomically and then calls onChange", () => {
     const file = written();
     writeFileSync(path, NEXT);
 
@@ -79,7 +79,7 @@ describe("LiveFile", () => {
     expect(lines).toEqual(["the configuration was reloaded"]);
   });
 
-  it("says nothing of a file that has not changed, however often it is asked", () => {
+  it("logs nothing when an unchanged file is reloaded", () => {
     const file = written();
 
     for (let signal = 0; signal < 1000; signal += 1) file.reload();
@@ -87,7 +87,7 @@ describe("LiveFile", () => {
     expect([lines, changes]).toEqual([[], []]);
   });
 
-  it("says once that a file is refused, and takes it when it is mended", () => {
+  it("logs an invalid file once, and loads it after it is fixed", () => {
     const file = written();
 
     writeFileSync(path, "tenants: 1");
@@ -146,7 +146,7 @@ describe("LiveFile", () => {
     ],
   ];
 
-  it.each(unreadable)("stays as it was where the file is %s", (_, spoil, why) => {
+  it.each(unreadable)("keeps the previous settings if the file is %s", (_, spoil, why) => {
     const file = written();
     rmSync(path);
     spoil();
@@ -155,7 +155,7 @@ describe("LiveFile", () => {
 
     expect(file.current).toBe("first");
     expect(lines).toEqual([
-      `the configuration stays as it was: the file was refused: Cannot use ${path}: ${why}`,
+      `the configuration file was rejected, so the previous configuration stays in effect; fix the file to reload it: Cannot use ${path}: ${why}`,
     ]);
   });
 
@@ -165,7 +165,7 @@ describe("LiveFile", () => {
     expect(open).toThrow(`Cannot use ${path}: ${why}`);
   });
 
-  it("stays as it was if only comments are left in the file", () => {
+  it("keeps the previous settings if only comments are left in the file", () => {
     const file = written();
     writeFileSync(path, "\ufeff# The tenants\n---\n  # tenants: []\n");
 
@@ -181,13 +181,13 @@ describe("LiveFile", () => {
     expect(open().current).toBe("zürich");
   });
 
-  it("refuses Latin-1 in a value by its line, and ignores it in a comment", () => {
+  it("rejects Latin-1 in a value with the line number, and ignores it in a comment", () => {
     writeFileSync(path, "# für\ndenied_attributes:\n  - contraseña\n", "latin1");
 
     expect(open).toThrow("line 3 has bytes that are not UTF-8");
   });
 
-  it("misses no change between the first reading and the first look", () => {
+  it("detects a change between the first read and the first poll", () => {
     const file = written();
     writeFileSync(path, NEXT);
 
@@ -196,7 +196,7 @@ describe("LiveFile", () => {
     expect(file.current).toBe("second");
   });
 
-  it("finds a file that is replaced by renaming", async () => {
+  it("reloads a file that is replaced by a rename", async () => {
     const file = written();
     file.start();
 
@@ -206,7 +206,7 @@ describe("LiveFile", () => {
     await eventually(() => file.current === "second");
   });
 
-  it("finds what a link to a folder brings when it is turned, as in a mounted ConfigMap", async () => {
+  it("reloads when a directory symlink is repointed, as in a mounted ConfigMap", async () => {
     for (const [version, text] of Object.entries({ "..1": GOOD, "..2": NEXT })) {
       mkdirSync(join(folder, version));
       writeFileSync(join(folder, version, "coatcheck.yaml"), text);
@@ -224,7 +224,7 @@ describe("LiveFile", () => {
     expect(lines).toEqual(["the configuration was reloaded"]);
   });
 
-  it("goes on following a file that cannot be had for a while", async () => {
+  it("keeps watching a file that is temporarily unreadable", async () => {
     const file = written();
     file.start();
 
@@ -237,7 +237,7 @@ describe("LiveFile", () => {
     await eventually(() => file.current === "second");
   });
 
-  it("waits for the end of a file that is written in place, a piece at a time", async () => {
+  it("does not load a file that is still being written in place", async () => {
     const ids = Array.from({ length: 30 }, (_, index) => `tenant-${index}`);
     const file = written();
     file.start();

@@ -57,7 +57,7 @@ describe("the settings of a file", () => {
       "inherits idle_timeout: 15m, min_aal: 2, max_auth_age: 5m, binding.ip_address: enforce, " +
         "binding.ip_prefix_v4: 24, binding.ip_prefix_v6: 64 from",
     ],
-  ])("are taken with a warning from %j", (text, doubt) => {
+  ])("are loaded with a warning from %j", (text, doubt) => {
     expect(doubtsOf(text)).toEqual([expect.stringContaining(doubt)]);
   });
 
@@ -65,28 +65,29 @@ describe("the settings of a file", () => {
     "{}",
     "policies: { web: {}, own: {} }",
     "policies: { remember-me: { idle_timeout: 1h, absolute_timeout: 7d } }",
-  ])("are taken without a warning from %j", (text) => {
+  ])("are loaded without a warning from %j", (text) => {
     expect(doubtsOf(text)).toEqual([]);
   });
 
-  it("are taken with a warning where a caller's tenant is one that no tenant is called", () => {
+  it("are loaded with a warning if a caller's tenant is missing from the tenants section", () => {
     open(["acme", "globx"], ["acme", "globex"]);
 
     expect(warnings).toEqual([
       {
         path: join(folder, "coatcheck.yaml"),
-        doubt: 'callers[0].tenants has "globx", which no entry of tenants is called',
+        doubt:
+          'callers[0].tenants has "globx", which is not listed in the tenants section; check its spelling',
       },
     ]);
   });
 
-  it("are taken without one where no tenant is listed: none has to be", () => {
+  it("are loaded without a warning about a caller's tenants if there is no tenants section", () => {
     open(["acme"], []);
 
     expect(warnings).toEqual([]);
   });
 
-  it("warn of ten at most", () => {
+  it("cause at most ten warnings in the log", () => {
     open(
       Array.from({ length: 12 }, (_, index) => `tenant-${index}`),
       ["acme"],

@@ -9,14 +9,14 @@ import { describe, expect, it } from "vitest";
 const DURATIONS = Object.entries<DurationBounds>(POLICY_DURATIONS);
 
 describe("policies", () => {
-  it("always have the default, which may be changed", () => {
+  it("always include the default policy, which can be overridden", () => {
     expect(resolvePolicies({}).get(DEFAULT_POLICY_NAME)).toEqual(DEFAULT_POLICY);
     expect(
       resolvePolicies({ default: { idleTimeoutMs: 5000 } }).get(DEFAULT_POLICY_NAME),
     ).toMatchObject({ idleTimeoutMs: 5000, retentionMs: DEFAULT_POLICY.retentionMs });
   });
 
-  it("begin with the shipped one of their name, key by key", () => {
+  it("inherit each unset key from the built-in policy of the same name", () => {
     const policies = resolvePolicies({ banking: { binding: { ipAddress: "warn" } }, mine: {} });
 
     expect(policies.get("banking")).toMatchObject({
@@ -28,11 +28,11 @@ describe("policies", () => {
     expect(policies.get("remember-me")).toBe(SHIPPED_POLICIES.get("remember-me"));
   });
 
-  it("limit a device only where something bounds the search for it", () => {
+  it("can limit sessions per device only if they also limit sessions per subject", () => {
     const unbounded = { maxSessionsPerSubject: 0, maxSessionsPerDevice: 1 };
 
     expect(() => resolvePolicies({ web: unbounded })).toThrow(
-      'Cannot use the policy "web": maxSessionsPerDevice: 0 where a subject may have any number',
+      'Cannot use the policy "web": maxSessionsPerDevice: it must be 0 if max_sessions_per_subject is 0',
     );
     expect(() => resolvePolicies({ web: { maxSessionsPerDevice: 1 } })).not.toThrow();
   });

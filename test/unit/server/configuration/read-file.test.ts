@@ -46,7 +46,7 @@ function refusal(text: string): string {
 }
 
 describe("a configuration file", () => {
-  it("says policies, tenants and callers", () => {
+  it("defines policies, tenants and callers", () => {
     const file = parseConfigurationFile(COMPLETE);
 
     expect(file.policies["web"] && toPolicyOverride(file.policies["web"])).toEqual({
@@ -69,7 +69,7 @@ describe("a configuration file", () => {
     ]);
   });
 
-  it("is what docs/reference/configuration.md shows", () => {
+  it("is accepted as shown in docs/reference/configuration.md", () => {
     const place = new URL("../../../../docs/reference/configuration.md", import.meta.url);
     const [, example = ""] = /```yaml\n([\s\S]*?)```/.exec(readFileSync(place, "utf8")) ?? [];
 
@@ -88,7 +88,7 @@ describe("a configuration file", () => {
     expect(parseConfigurationFile("").callers).toBeUndefined();
   });
 
-  it("leaves to the default what a policy does not say", () => {
+  it("uses the defaults for the keys that a policy omits", () => {
     const file = parseConfigurationFile("policies: { short: { idle_timeout: 1m } }");
 
     const policy = buildSettings(file, undefined).policies.get("short");
@@ -101,16 +101,16 @@ describe("a configuration file", () => {
   }
 
   it.each([
-    ["polices: {}", "polices: there is no such key"],
-    ["policies: { web: { idle: 1m } }", "policies.web.idle: there is no such key"],
+    ["polices: {}", "unknown key polices"],
+    ["policies: { web: { idle: 1m } }", "unknown key policies.web.idle"],
     [
       "policies: { web: { idle_timeout: 30 } }",
-      "policies.web.idle_timeout is 30: it must be a duration like 30s or 12h from 1s to 400d, " +
-        "or 0s for none",
+      "policies.web.idle_timeout is 30: it must be a duration from 1s to 400d, " +
+        "or 0s for no timeout, with a unit as in 30s or 12h",
     ],
     [
       "policies: { web: { idle_timeout: 500ms } }",
-      'policies.web.idle_timeout is "500ms": it must be a duration like 30s',
+      'policies.web.idle_timeout is "500ms": it must be a duration from 1s to 400d',
     ],
     ["policies: { web: { absolute_timeout: 401d } }", 'is "401d": it must be'],
     ["policies: { web: { absolute_timeout: 0s } }", 'is "0s": it must be'],
@@ -126,18 +126,21 @@ describe("a configuration file", () => {
       'policies.web.limit_action is "kill": it must be one of deny, evict-oldest',
     ],
     ["policies: { web: { binding: { ip_address: yes } } }", "it must be one of off, warn, enforce"],
-    ['policies: { "a b": {} }', "policies.a b: the key must be 1 to 64 of A-Z a-z 0-9 _ . -"],
+    [
+      'policies: { "a b": {} }',
+      "policies.a b: the key must be 1 to 64 characters from A-Z a-z 0-9 _ . -",
+    ],
     [
       "tenants: [{ id: acme, policies: [shop] }]",
-      'tenants[0].policies is "shop": it must be one of the policies, default, anonymous, web',
+      'tenants[0].policies is "shop": it must be one of the defined policies: default, anonymous, web',
     ],
     [
       "policies: { guest: { login_policy: shop } }",
-      'policies.guest.login_policy is "shop": it must be one of the policies, default, anonymous',
+      'policies.guest.login_policy is "shop": it must be one of the defined policies: default, anonymous',
     ],
     [
       "policies: { web: { max_sessions_per_subject: 0, max_sessions_per_device: 1 } }",
-      "policies.web.max_sessions_per_device is 1: it must be 0 where a subject may have any number",
+      "policies.web.max_sessions_per_device is 1: it must be 0 if max_sessions_per_subject is 0",
     ],
     [
       "policies: { web: { max_sessions_per_device: 11 } }",
@@ -145,9 +148,9 @@ describe("a configuration file", () => {
     ],
     ["policies: { web: { min_aal: 4 } }", "it must be a whole number from 0 to 3"],
     ["denied_attributes: [a, 1]", 'denied_attributes[0] is "a": it must be 1 to 64 characters'],
-    ["tenants: [{ id: acme }, { id: acme }]", 'tenants[1].id is "acme": it must be named once'],
+    ["tenants: [{ id: acme }, { id: acme }]", 'tenants[1].id is "acme": it must be unique'],
     ["tenants: [{ policies: [default] }]", "tenants[0].id is missing: it must be 1 to 128 bytes"],
-    ["callers: []", "callers: it must be at least 1 of them"],
+    ["callers: []", "callers: it must be a list of at least 1 entry"],
     [
       'callers: [{ name: a, roles: [isuer], tenants: "*", dns_names: [a.example] }]',
       'callers[0].roles[0] is "isuer": it must be one of issuer, validator, revoker, auditor, admin',
@@ -161,29 +164,32 @@ describe("a configuration file", () => {
       "callers: [{ name: a, roles: [issuer], dns_names: [a.example] }]",
       "callers[0].tenants is missing",
     ],
-    [caller(""), 'callers[0] is "a": it must be known by one of uris, dns_names'],
+    [
+      caller(""),
+      'callers[0] is "a": it must be identified by at least one entry in uris, dns_names',
+    ],
     [
       caller("dns_names: ['*.example']"),
       "it must be a host name in lower case, without a wildcard",
     ],
     [caller("uris: [login]"), 'callers[0].uris[0] is "login": it must be a URI'],
-    ["a: [", "line 1 is not YAML"],
-    ["policies: {}\npolicies: {}", "line 2 repeats a key of its map"],
-    ["policies: { 1: {}, '1': {} }", "line 1 repeats a key of its map"],
+    ["a: [", "line 1 is not valid YAML"],
+    ["policies: {}\npolicies: {}", "line 2 has a duplicate key"],
+    ["policies: { 1: {}, '1': {} }", "line 1 has a duplicate key"],
     ["policies:\n  __proto__: { idle_timeout: 1m }", "line 2 has __proto__ as a key"],
-    ["policies: {}\n---\npolicies: {}", "line 2 is not YAML (MULTIPLE_DOCS)"],
-    ["policies: !!js/function x", "line 1 is not YAML (TAG_RESOLVE_FAILED)"],
-    ["policies: {}\u0000", "line 1 is not YAML"],
-    [`a: ${"[".repeat(10_000)}`, "line 1 is nested beyond the limit of 32 levels"],
+    ["policies: {}\n---\npolicies: {}", "line 2 is not valid YAML (MULTIPLE_DOCS)"],
+    ["policies: !!js/function x", "line 1 is not valid YAML (TAG_RESOLVE_FAILED)"],
+    ["policies: {}\u0000", "line 1 is not valid YAML"],
+    [`a: ${"[".repeat(10_000)}`, "line 1 exceeds the limit of 32 levels of nesting"],
     ['tenants: [{ id: "a\\ud800" }]', "it must be 1 to 128 bytes of UTF-8"],
     ['tenants: [{ id: "a\\ufffd" }]', "it must be 1 to 128 bytes of UTF-8"],
     ['tenants: [{ id: "" }]', "it must be 1 to 128 bytes of UTF-8"],
-    ["- a", "the file: it must be an object"],
-  ])("with %j is refused by key, value and bound", (text, message) => {
+    ["- a", "the file: it must be a map of keys and values"],
+  ])("with %j is rejected with an error that names the mistake", (text, message) => {
     expect(refusal(text)).toContain(message);
   });
 
-  it("with a name, identity or key of two callers is refused", () => {
+  it("is rejected if two callers share a name, an identity or a key", () => {
     function entry(name: string, identity: string): string {
       return `{ name: ${name}, roles: [issuer], tenants: "*", ${identity} }`;
     }
@@ -193,23 +199,25 @@ describe("a configuration file", () => {
 
     const dns = "dns_names: [a.example]";
     expect(refusal(pair(entry("a", dns), entry("a", "dns_names: [b.example]")))).toContain(
-      'callers[1].name is "a": it must be named once in the file',
+      'callers[1].name is "a": it must be unique, but appears more than once in the file',
     );
     expect(refusal(pair(entry("a", dns), entry("b", dns)))).toContain("callers[1].dns_names");
     const key = `service_key_hashes: ["${HASH}"]`;
     const shared = refusal(pair(entry("a", key), entry("b", key)));
-    expect(shared).toContain("callers[1].service_key_hashes: it must be named once");
+    expect(shared).toContain("callers[1].service_key_hashes: it must be unique");
     expect(shared).not.toContain("aaaa");
   });
 
-  it("never quotes what stands where the hash of a key should (S-46)", () => {
+  it("is rejected without quoting an invalid service key hash, which may be the key itself (S-46)", () => {
     const message = refusal(caller("service_key_hashes: [hunter2-the-key-itself]"));
 
-    expect(message).toContain("callers[0].service_key_hashes[0]: it must be sha256: and 64");
+    expect(message).toContain(
+      "callers[0].service_key_hashes[0]: it must be sha256: followed by 64",
+    );
     expect(message).not.toContain("hunter2");
   });
 
-  it("larger than any configuration, or that unfolds into one, is refused", () => {
+  it("is rejected if it is too large, before or after its aliases are expanded", () => {
     const bomb = ["a: &a [x, x, x, x, x, x, x, x]"];
     for (let depth = 0; depth < 8; depth += 1) {
       bomb.push(
@@ -219,7 +227,9 @@ describe("a configuration file", () => {
       );
     }
 
-    expect(refusal(`#${"x".repeat(FILE_BYTES_MAX)}`)).toContain("at most");
+    expect(refusal(`#${"x".repeat(FILE_BYTES_MAX)}`)).toContain(
+      "has 4194305 bytes and must have at most 4194304",
+    );
     expect(refusal(bomb.join("\n"))).toContain("aliases");
   });
 
@@ -227,14 +237,14 @@ describe("a configuration file", () => {
     const policies = Array.from({ length: 1001 }, (_, index) => `p${index}: {}`);
 
     expect(refusal(`policies: { ${policies.join(", ")} }`)).toContain(
-      "policies: it must be at most 1000 of them",
+      "policies: it must be a map of at most 1000 policies",
     );
     expect(() =>
       parseConfigurationFile(`policies: { ${policies.slice(1).join(", ")} }`),
     ).not.toThrow();
   });
 
-  it("without callers is refused to a process that has them", () => {
+  it("is rejected on reload if it removes the callers section", () => {
     const before = buildSettings(parseConfigurationFile(COMPLETE), undefined);
 
     expect(() => buildSettings(parseConfigurationFile(""), before)).toThrow("callers is missing");

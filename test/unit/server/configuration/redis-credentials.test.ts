@@ -33,7 +33,7 @@ describe("the credentials for Redis (S-49)", () => {
     ["\nhunter2\n \n", "hunter2"],
     [Buffer.from("\ufeffhunter2\r\n", "utf16le"), "hunter2"],
     [" with spaces: and colons ", " with spaces: and colons "],
-  ])("take the line %j for the password %j", (text, password) => {
+  ])("read the file content %j as the password %j", (text, password) => {
     expect(read(text)().password).toBe(password);
   });
 
@@ -42,7 +42,7 @@ describe("the credentials for Redis (S-49)", () => {
     ["holds only a line end", "\n"],
     ["holds two lines", "hunter2\nhunter3\n"],
     ["is larger than a password", "h".repeat(1_025)],
-  ])("refuse at the start a file that %s, and say nothing of what is in it", (_, text) => {
+  ])("are rejected at startup, without quoting the password file, if it %s", (_, text) => {
     function reading(): void {
       read(text);
     }
@@ -51,7 +51,7 @@ describe("the credentials for Redis (S-49)", () => {
     expect(reading).not.toThrow(/hunter|hhh/);
   });
 
-  it("refuse at the start a file that is not there, by its code", () => {
+  it("are rejected at startup with ENOENT if the password file is missing", () => {
     const missing = { passwordPath: join(folder, "missing"), caPath: undefined };
 
     expect(() => redisCredentials(missing, silentLog)).toThrow(/cannot be read \(ENOENT\)$/);
@@ -65,14 +65,14 @@ describe("the credentials for Redis (S-49)", () => {
     );
   });
 
-  it("refuse at the start an authority that is none", () => {
+  it("are rejected at startup if the CA file contains no certificate", () => {
     writeFileSync(passwordPath, "no certificate");
     const files = { passwordPath: undefined, caPath: passwordPath };
 
     expect(() => redisCredentials(files, silentLog)).toThrow(CertificateError);
   });
 
-  it("are read anew each time, and stay where the file cannot be used, with a line that says so", () => {
+  it("are reread on every use; an invalid file is logged and the previous password is kept", () => {
     const lines: unknown[] = [];
     const log: Log = { ...silentLog, error: (fields, message) => lines.push([fields, message]) };
     const credentials = read("first", log);
@@ -85,14 +85,16 @@ describe("the credentials for Redis (S-49)", () => {
     expect([exchanged, kept]).toEqual(["second", "second"]);
     expect(lines).toEqual([
       [
-        { why: expect.stringContaining(passwordPath) as string },
-        "the credentials for Redis stay as they were",
+        {
+          why: `Cannot use ${passwordPath}: it must contain one line with the Redis password, but is empty`,
+        },
+        "the Redis password or CA file was rejected, so the previous credentials stay in use; fix the file",
       ],
     ]);
     expect(JSON.stringify(lines)).not.toMatch(/"(first|second)/);
   });
 
-  it("are nothing where no file is named: the URL's password counts", () => {
+  it("are empty if no file is configured, so the URL's password applies", () => {
     const none = redisCredentials({ passwordPath: undefined, caPath: undefined }, silentLog);
 
     expect(none()).toEqual({ password: undefined, tlsAuthority: undefined });

@@ -84,9 +84,9 @@ cookie: { persistent: false }`;
     expect(parseEdge(written)).toEqual(parseEdge(clean));
   });
 
-  it("does not read an emptied list of what is allowed as allowing everything", () => {
+  it("rejects an allowlist without entries, instead of allowing everything", () => {
     expect(() => parseConfigurationFile("tenants:\n- id: a\n  policies:\n  # - web")).toThrow(
-      "it must be at least 1 of them (line 3)",
+      "it must be a list of at least 1 entry (line 3)",
     );
     expect(() => parseEdge("tenant: a\nrules:\n  a:\n    clients:\n")).toThrow("at least 1");
   });
@@ -95,15 +95,24 @@ cookie: { persistent: false }`;
     ["policies:\n  a: &base {}\n  b: *bsae", "line 3 has an alias (*bsae) without an anchor"],
     ["policies: &a\n  b: *a", "line 2 has an alias (*a) without an anchor"],
     ["policies:\n  a:\n    <<: base", "line 3 must merge a map"],
-    ["polices: &unused {}", "polices: there is no such key (line 1)"],
-    ["callers:\n- tenants: *\n", "line 2 is not YAML (BAD_ALIAS): put a value that begins with *"],
-    ["policies:\n\tweb: {}", "line 2 is not YAML (TAB_AS_INDENT): indent with spaces"],
+    ["polices: &unused {}", "unknown key polices (line 1)"],
+    [
+      "callers:\n- tenants: *\n",
+      "line 2 is not valid YAML (BAD_ALIAS): put a value that begins with *",
+    ],
+    ["policies:\n\tweb: {}", "line 2 is not valid YAML (TAB_AS_INDENT): indent with spaces"],
     ["tenants:\u00a0[]\nlimits: {}", "the line has a non-breaking"],
     ["limits:\n\u00a0\u00a0log_events: 1000", "the line has a non-breaking"],
     ["tenants:\n- id: {{ id }}", "line 2 has a list or a map as a key"],
     ["tenants:\n- id: a\n- id: null", "is null: it must be 1 to 128 bytes"],
-    ["tenants:\n- id: a\n- id: a", "it must be named once in the file (line 3)"],
-    ["tenants:\n- id: a\n- name: b", "tenants[1].name: there is no such key (line 3)"],
+    [
+      "tenants:\n- id: a\n- id: a",
+      "it must be unique, but appears more than once in the file (line 3)",
+    ],
+    [
+      "tenants:\n- id: a\n- name: b",
+      "unknown key tenants[1].name (line 3). Valid keys: id, policies, max_live_sessions",
+    ],
     ["x-a: &a\n  min_aal: 9\npolicies: { b: { <<: *a } }", "from 0 to 3 (line 2)"],
   ])("names the line and the cause for %j", (text, message) => {
     expect(() => parseConfigurationFile(text)).toThrow(message);
@@ -136,7 +145,13 @@ describe("the limits of YAML", () => {
       `a0: &a0 {}\n${repeat(30, (at) => `a${at + 1}: &a${at + 1} { <<: [*a${at}, *a${at}] }\n`)}`,
     ],
   ])("refuse a file beyond %s (case %#)", (limit, text) => {
-    expect(() => parseConfigurationFile(text)).toThrow(`beyond the limit of ${limit}`);
+    expect(() => parseConfigurationFile(text)).toThrow(`exceeds the limit of ${limit}`);
+  });
+
+  it("report the length of a value that is too long", () => {
+    expect(() => parseConfigurationFile(`a: ${"x".repeat(20_000)}`)).toThrow(
+      "line 1 has a value of 20000 characters",
+    );
   });
 
   it("allow 10,000 tenants that share their settings", () => {

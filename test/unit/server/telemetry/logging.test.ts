@@ -59,7 +59,7 @@ describe("a log entry", () => {
     });
   });
 
-  it("loses what looks like a token or a digest, and keeps a session id (S-46)", () => {
+  it("has tokens and digests redacted, but not session ids (S-46)", () => {
     const { log, written } = createBook();
     const sessionId = mintSessionId(3);
     const token = formatToken(sessionId, randomSecret());
@@ -76,7 +76,7 @@ describe("a log entry", () => {
     });
   });
 
-  it("keeps longer and shorter numbers than a digest", () => {
+  it("keeps hex strings that are longer or shorter than a digest", () => {
     const { log, written } = createBook();
     const id = randomBytes(16).toString("hex");
 

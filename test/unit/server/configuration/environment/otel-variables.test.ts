@@ -8,7 +8,7 @@ describe("an OTEL_ variable", () => {
     ["OTEL_SDK_DISABLED", "1", "one of true, false"],
     ["OTEL_EXPORTER_OTLP_TRACES_INSECURE", "yes", "one of true, false"],
     ["OTEL_EXPORTER_OTLP_COMPRESSION", "zstd", "one of gzip, none"],
-    ["OTEL_TRACES_SAMPLER_ARG", "10%", "from 0 to 1"],
+    ["OTEL_TRACES_SAMPLER_ARG", "10%", "a number from 0 to 1"],
     ["OTEL_BSP_SCHEDULE_DELAY", "5s", "a number without a unit; times are in milliseconds"],
   ])("gets a warning if it has no effect: %s=%s", (name, value, bound) => {
     expect(otelWarnings({ [name]: value })).toEqual([`${name} is "${value}": it must be ${bound}`]);

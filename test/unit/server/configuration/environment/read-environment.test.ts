@@ -81,7 +81,7 @@ describe("readEnvironment", () => {
     ["COATCHECK_PORT_7443_TCP_ADDR", "10.3.104.46"],
     ["COATCHECK_METRICS_PORT", "tcp://10.3.104.47:9464"],
     ["COATCHECK_METRICS_SERVICE_HOST", "10.3.104.47"],
-  ])("passes over what Kubernetes tells of a Service: %s=%s", (name, value) => {
+  ])("ignores the variables that Kubernetes sets for a Service: %s=%s", (name, value) => {
     expect(readEnvironment({ [name]: value })).toEqual(readEnvironment({}));
   });
 
@@ -91,9 +91,14 @@ describe("readEnvironment", () => {
     ["COATCHECK_SERVICE_HOST", "authority.internal"],
     ["COATCHECK_METRIC_LISTEN", "tcp://10.3.104.46:7443"],
     ["COATCHECK_PORT_TCP", "tcp"],
-  ])("refuses what only looks like it: %s=%s", (name, value) => {
-    expect(() => readEnvironment({ [name]: value })).toThrow(`Cannot use ${name}`);
-  });
+  ])(
+    "rejects a variable that only resembles a Kubernetes Service variable: %s=%s",
+    (name, value) => {
+      expect(() => readEnvironment({ [name]: value })).toThrow(
+        `Unknown environment variable ${name}.`,
+      );
+    },
+  );
 
   it.each([
     ["1s", 1000],
@@ -104,7 +109,7 @@ describe("readEnvironment", () => {
     ["750ms", 750],
     ["500", 500],
     ["60000", 60_000],
-  ])("takes %s for a staleness bound", (text, expected) => {
+  ])("accepts %s as the staleness bound", (text, expected) => {
     expect(readEnvironment({ COATCHECK_MAX_STALENESS: text }).maxStalenessMs).toBe(expected);
   });
 
@@ -123,7 +128,7 @@ describe("readEnvironment", () => {
     },
   );
 
-  it("serves loopback only without TLS, unless told otherwise (S-25)", () => {
+  it("rejects a non-loopback address without TLS, unless COATCHECK_DANGEROUS_PLAINTEXT is set (S-25)", () => {
     const everywhere = {
       COATCHECK_LISTEN: "0.0.0.0:7443",
       COATCHECK_REDIS_URL: "redis://127.0.0.1:6379",
@@ -135,22 +140,26 @@ describe("readEnvironment", () => {
     );
   });
 
-  it("serves the memory store on loopback only, whatever it is told", () => {
+  it("rejects a non-loopback address for the memory store, even with COATCHECK_DANGEROUS_PLAINTEXT", () => {
     const everywhere = { COATCHECK_LISTEN: "0.0.0.0:7443", COATCHECK_DANGEROUS_PLAINTEXT: "1" };
 
-    expect(() => readEnvironment(everywhere)).toThrow("the memory store serves loopback only");
+    expect(() => readEnvironment(everywhere)).toThrow(
+      "the memory store can only be used on a loopback address",
+    );
   });
 
   it.each(["127.0.0.1.evil.example:1", "localhost.evil.example:1", "1127.0.0.1:1"])(
     "does not take %s for loopback",
     (listen) => {
-      expect(() => readEnvironment({ COATCHECK_LISTEN: listen })).toThrow("only loopback");
+      expect(() => readEnvironment({ COATCHECK_LISTEN: listen })).toThrow(
+        "a non-loopback address needs TLS",
+      );
     },
   );
 
   it("refuses a variable it does not know, and names it", () => {
     expect(() => readEnvironment({ COATCHECK_MAX_STALENES: "1s" })).toThrow(
-      "Cannot use COATCHECK_MAX_STALENES: there is no such variable",
+      "Unknown environment variable COATCHECK_MAX_STALENES. Valid variables: COATCHECK_LISTEN, ",
     );
   });
 
@@ -163,16 +172,18 @@ describe("readEnvironment", () => {
     [{ COATCHECK_TLS_KEY: "/key" }],
     [{ COATCHECK_TLS_CLIENT_CA: "/ca" }],
     [{ COATCHECK_TLS_CERT: "/cert", COATCHECK_TLS_CLIENT_CA: "/ca" }],
-  ])("refuses the half of TLS that is %j", (variables) => {
+  ])("rejects the incomplete TLS settings %j", (variables) => {
     expect(() => readEnvironment(variables)).toThrow(
       "COATCHECK_TLS_CERT and COATCHECK_TLS_KEY must both be set",
     );
   });
 
-  it("refuses an authority for a Redis that is reached without TLS (S-25)", () => {
+  it("rejects COATCHECK_REDIS_CA if the Redis URL does not use TLS (S-25)", () => {
     const variables = { COATCHECK_REDIS_CA: "/ca", COATCHECK_REDIS_URL: "redis://127.0.0.1" };
 
-    expect(() => readEnvironment(variables)).toThrow("COATCHECK_REDIS_URL must be rediss://");
+    expect(() => readEnvironment(variables)).toThrow(
+      "COATCHECK_REDIS_URL must begin with rediss://",
+    );
   });
 
   it.each([
@@ -180,7 +191,7 @@ describe("readEnvironment", () => {
     ["one password in the URL", "redis://hunter2@10.0.0.1"],
     ["a user and a password in the URL", "rediss://rt:hunter2@10.0.0.1:6379/1"],
     ["a password with odd characters", "redis+cluster://:hun:ter:2@10.0.0.1"],
-  ])("refuses a password file beside %s, and quotes no password (S-49)", (_, url) => {
+  ])("rejects a password file combined with %s, and quotes no password (S-49)", (_, url) => {
     const variables = {
       COATCHECK_REDIS_PASSWORD_FILE: "/run/secrets/redis",
       ...(url === undefined ? {} : { COATCHECK_REDIS_URL: url }),
@@ -191,7 +202,7 @@ describe("readEnvironment", () => {
   });
 
   it.each(["redis://10.0.0.1", "rediss://rt:@10.0.0.1", "redis+sentinel://h1,h2/main"])(
-    "takes a password file for %s",
+    "accepts a password file with the URL %s",
     (url) => {
       const variables = {
         COATCHECK_REDIS_PASSWORD_FILE: "/run/secrets/redis",
@@ -213,12 +224,15 @@ describe("readEnvironment", () => {
   it.each([
     ["COATCHECK_REFLECTION", "maybe", "0 or 1"],
     ["COATCHECK_LOG_LEVEL", "loud", "one of debug, info, warn, error, silent"],
-    ["COATCHECK_NAMESPACE", "a{b}:", "1 to 32 of"],
-  ])("names variable, value and bound of a bad %s", (name, value, bound) => {
-    expect(() => readEnvironment({ [name]: value })).toThrow(
-      `Cannot set ${name} to ${JSON.stringify(value)}: it must be ${bound}`,
-    );
-  });
+    ["COATCHECK_NAMESPACE", "a{b}:", "1 to 32 characters from"],
+  ])(
+    "names the variable, its value and the allowed values if %s is invalid",
+    (name, value, bound) => {
+      expect(() => readEnvironment({ [name]: value })).toThrow(
+        `Cannot set ${name} to ${JSON.stringify(value)}: it must be ${bound}`,
+      );
+    },
+  );
 });
 
 describe("variables as people write them", () => {

@@ -25,16 +25,19 @@ describe("the export to a collector", () => {
       true,
     ],
     [{ ...ENDPOINT, OTEL_TRACES_EXPORTER: "NONE" }, false, true],
-  ])("with %j has traces: %s, metrics: %s", (given, hasTraces, hasMetrics) => {
-    const { otlp } = readEnvironment(given);
+  ])(
+    "with the variables %j exports traces: %s, and metrics: %s",
+    (given, hasTraces, hasMetrics) => {
+      const { otlp } = readEnvironment(given);
 
-    expect([otlp?.hasTraces, otlp?.metrics !== undefined]).toEqual([hasTraces, hasMetrics]);
-  });
+      expect([otlp?.hasTraces, otlp?.metrics !== undefined]).toEqual([hasTraces, hasMetrics]);
+    },
+  );
 
   it.each([
     ["OTEL_EXPORTER_OTLP_PROTOCOL", "udp", "one of http/protobuf, http/json, grpc"],
-    ["OTEL_METRIC_EXPORT_INTERVAL", "99", "100 to 86400000 ms"],
-    ["OTEL_METRIC_EXPORT_INTERVAL", "1m", "100 to 86400000 ms"],
+    ["OTEL_METRIC_EXPORT_INTERVAL", "99", "a number of milliseconds from 100 to 86400000"],
+    ["OTEL_METRIC_EXPORT_INTERVAL", "1m", "a number of milliseconds from 100 to 86400000"],
   ])("refuses %s=%s", (name, value, bound) => {
     expect(() => readEnvironment({ ...ENDPOINT, [name]: value })).toThrow(
       `Cannot set ${name} to "${value}": it must be ${bound}`,
