@@ -15,9 +15,9 @@ import { freePort } from "../fixtures/free-port.js";
 import { createNarrator, type Narrator } from "./narrator.js";
 
 /*
- * The demo tells the whole story on one machine: an authority and two services, each a
- * process of its own, with a fault proxy between them. Everything it prints was measured or
- * checked in this run. A claim that does not come true is named, and the exit code is 1.
+ * Runs an authority and two services as separate processes on one machine, with proxies between
+ * them that simulate network failures. Every printed result is measured or checked in this run. If
+ * a check fails, the demo prints it and exits with code 1.
  */
 
 const CROWD = 300;
@@ -33,11 +33,11 @@ const SIGNALS = [
 interface Stage {
   readonly tell: Narrator;
   readonly services: readonly Service[];
-  /** The identity service: it issues and revokes, and never goes through the proxies. */
+  /** The login service's client. It creates and revokes sessions, and bypasses the proxies. */
   readonly issuer: SessionClient;
-  /** Calls and Sync of both services. */
+  /** The proxy for both services' unary calls, including Syncs. */
   readonly calls: CutProxy;
-  /** The revocation streams of both services. */
+  /** The proxy for both services' revocation streams. */
   readonly streams: CutProxy;
 }
 
@@ -56,7 +56,8 @@ async function main(): Promise<void> {
     }
   });
   for (const [signal, number] of SIGNALS) {
-    // Exit handlers run (the actors end, the cursor is shown), which a signal alone would skip.
+    // The default signal action would skip the exit handlers, which stop the child processes and
+    // restore the cursor.
     process.once(signal, () => process.exit(128 + number));
   }
   const startedMs = machineNowMs();
@@ -68,12 +69,12 @@ async function main(): Promise<void> {
   await cutTheStream(stage);
   await cutSyncToo(stage, laptop);
   await stage.issuer.close();
-  tell.chapter(`All of it happened, in ${seconds(machineNowMs() - startedMs)}.`);
+  tell.chapter(`All checks passed in ${seconds(machineNowMs() - startedMs)}.`);
 }
 
 async function raiseTheCurtain(tell: Narrator, actors: Actor[]): Promise<Stage> {
   const { redisUrl } = readEnvironment();
-  tell.chapter("An authority and two services, each a process of its own");
+  tell.chapter("Start a session authority and two services as separate processes");
   const port = await freePort();
   const authority = startAuthority(port);
   actors.push(authority);
@@ -85,19 +86,19 @@ async function raiseTheCurtain(tell: Narrator, actors: Actor[]): Promise<Stage> 
     credentials: "plaintext",
   });
   await tell.wait(
-    "the authority starts",
+    "starting the authority",
     untilReady(issuer, authority),
     () =>
       `authority, pid ${String(authority.pid)}, ` +
       (redisUrl !== undefined
-        ? `on Redis, keys begin with ${DEMO_NAMESPACE}`
-        : "on the memory store: nothing survives its end"),
+        ? `stores sessions in Redis under the key prefix ${DEMO_NAMESPACE}`
+        : "stores sessions in memory until it exits"),
   );
   const calls = await startCutProxy({ targetPort: port });
   const streams = await startCutProxy({ targetPort: port });
   const targets = { target: calls.address, watchTarget: streams.address };
   const services = await tell.wait(
-    "two services start",
+    "starting two services",
     Promise.all(["orders", "billing"].map((name) => startService(name, targets))),
     (started) => started.map(({ name, pid }) => `${name}, pid ${String(pid)}`).join(" · "),
   );
@@ -114,7 +115,9 @@ async function untilReady(issuer: SessionClient, authority: AuthorityProcess): P
     const { redisUrl } = readEnvironment();
     throw new Error(
       `the authority was not ready within ${seconds(START_MS)}` +
-        (redisUrl === undefined ? "" : ": can it reach the Redis of COATCHECK_REDIS_URL?"),
+        (redisUrl === undefined
+          ? ""
+          : "; check that the Redis at COATCHECK_REDIS_URL is reachable"),
       { cause: error },
     );
   }
@@ -142,9 +145,11 @@ async function logIn(stage: Stage, subject: string, device: string): Promise<Log
 }
 
 async function validateInBothServices(stage: Stage, logins: readonly Login[]): Promise<void> {
-  stage.tell.chapter("Both services validate, first by RPC, then from their own memory");
+  stage.tell.chapter(
+    "Both services validate every token, first by calling the authority and then from their caches",
+  );
   const crowd = await stage.tell.wait(
-    `${String(CROWD)} more users log in`,
+    `logging in ${String(CROWD)} more users`,
     logInCrowd(stage),
     (tokens) => `${String(tokens.length)} more users logged in`,
   );
@@ -152,13 +157,19 @@ async function validateInBothServices(stage: Stage, logins: readonly Login[]): P
   for (const service of stage.services) {
     const first = await service.ask("validateAll", { tokens, rounds: 1 });
     const again = await service.ask("validateAll", { tokens, rounds: HIT_ROUNDS });
-    expect(first.fromCache === 0, `${service.name} knew tokens it had never seen`);
-    expect(again.fromCache === again.validations, `${service.name} asked again`);
+    expect(
+      first.fromCache === 0,
+      `${service.name} had cache hits for tokens that it had never validated`,
+    );
+    expect(
+      again.fromCache === again.validations,
+      `${service.name} called the authority for tokens that should have been cached`,
+    );
     const rates = [first, again].map((run) => run.validations / run.seconds);
     const [byRpc = 0, fromCache = 0] = rates;
     stage.tell.fact(
       `${service.name}: ${perSecond(byRpc)} by RPC, ${perSecond(fromCache)} from cache ` +
-        `(× ${(fromCache / byRpc).toFixed(0)})`,
+        `(${(fromCache / byRpc).toFixed(0)} times as fast)`,
     );
   }
 }
@@ -175,11 +186,13 @@ async function logInCrowd(stage: Stage): Promise<string[]> {
 }
 
 async function revokeOne(stage: Stage, phone: Login): Promise<void> {
-  stage.tell.chapter("The phone is stolen: its session is revoked");
+  stage.tell.chapter("Ada's phone is stolen, so she revokes its session");
   const tookMs = await revokeAndMeasure(stage, phone, () =>
     stage.issuer.revoke({ sessionId: phone.sessionId }, { reason: "user-logout" }),
   );
-  stage.tell.fact(`revoke → both caches dropped it: ${tookMs.toFixed(1)} ms`);
+  stage.tell.fact(
+    `both caches stopped accepting the session ${tookMs.toFixed(1)} ms after the revoke call`,
+  );
   await expectEverywhere(stage, phone, "revoked");
 }
 
@@ -187,20 +200,24 @@ async function logOutEverywhereButHere(
   stage: Stage,
   { here, there }: { here: Login; there: Login },
 ): Promise<void> {
-  stage.tell.chapter("Ada logs out everywhere but on the laptop");
+  stage.tell.chapter("Ada logs out on every device except the laptop");
   const tookMs = await revokeAndMeasure(stage, there, () =>
     stage.issuer.revokeSubject("ada", {
       exceptSessionId: here.sessionId,
       reason: "user-logout",
     }),
   );
-  stage.tell.fact(`revoke → both caches dropped the tablet: ${tookMs.toFixed(1)} ms`);
+  stage.tell.fact(
+    `both caches stopped accepting the tablet's session ${tookMs.toFixed(1)} ms after the revoke call`,
+  );
   await expectEverywhere(stage, there, "revoked");
   await expectEverywhere(stage, here, "valid");
 }
 
 async function cutTheStream(stage: Stage): Promise<void> {
-  stage.tell.chapter("The stream is cut: Sync alone keeps the promise");
+  stage.tell.chapter(
+    "The revocation stream fails, but periodic Sync requests still deliver revocations in time",
+  );
   const tablet = await logIn(stage, "ada", "tablet");
   stage.streams.cut();
   await everyService(stage, (service) =>
@@ -209,41 +226,49 @@ async function cutTheStream(stage: Stage): Promise<void> {
   await expectEverywhere(stage, tablet, "valid");
   const boundMs = stage.issuer.status().maxStalenessMs;
   const tookMs = await stage.tell.wait(
-    "revoked; waiting for the next Sync",
+    "revoking the tablet's session and waiting for the next Sync",
     revokeAndMeasure(stage, tablet, () =>
       stage.issuer.revoke({ sessionId: tablet.sessionId }, { reason: "user-logout" }),
     ),
-    (ms) => `revoke → both caches dropped it: ${ms.toFixed(0)} ms (bound ${String(boundMs)} ms)`,
+    (ms) =>
+      `both caches stopped accepting the session ${ms.toFixed(0)} ms after the revoke call ` +
+      `(guaranteed: ${String(boundMs)} ms)`,
   );
-  expect(tookMs <= boundMs, `it took ${tookMs.toFixed(0)} ms, longer than the bound`);
+  expect(
+    tookMs <= boundMs,
+    `the revocation took ${tookMs.toFixed(0)} ms, which exceeds the staleness bound of ${String(boundMs)} ms`,
+  );
   await expectEverywhere(stage, tablet, "revoked");
 }
 
 async function cutSyncToo(stage: Stage, laptop: Login): Promise<void> {
-  stage.tell.chapter("Sync is cut too: no service accepts what it cannot prove");
+  stage.tell.chapter(
+    "The services lose all contact with the authority, so they stop trusting their caches",
+  );
   await expectEverywhere(stage, laptop, "valid");
   const cutAtMs = machineNowMs();
   stage.calls.cut();
   await stage.tell.wait(
-    "waiting for the leases to lapse",
+    "waiting for the cache leases to expire",
     everyService(stage, (service) => service.ask("awaitState", { state: "jeopardy" })),
-    () => `both leases lapsed ${seconds(machineNowMs() - cutAtMs)} after the cut`,
+    () => `both cache leases expired ${seconds(machineNowMs() - cutAtMs)} after the network failed`,
   );
   await expectEverywhere(stage, laptop, "unavailable");
   const healedAtMs = machineNowMs();
   stage.calls.heal();
   stage.streams.heal();
   await stage.tell.wait(
-    "the network is back; waiting for the leases",
+    "the network is restored; waiting for the services to reconnect",
     everyService(stage, (service) =>
       service.ask("awaitState", { state: "fresh", streaming: true }),
     ),
-    () => `both are fresh again ${seconds(machineNowMs() - healedAtMs)} later, streams and all`,
+    () =>
+      `both services renewed their leases and streams ${seconds(machineNowMs() - healedAtMs)} after the network was restored`,
   );
   await expectEverywhere(stage, laptop, "valid");
 }
 
-/** Milliseconds from sending the revocation until the last cache would no longer accept. */
+/** Returns the time in ms from the revoke call until the last cache stops accepting the session. */
 async function revokeAndMeasure(
   stage: Stage,
   login: Login,
@@ -261,9 +286,9 @@ async function expectEverywhere(stage: Stage, login: Login, expected: string): P
   const names = stage.services.map(({ name }) => name).join(" and ");
   expect(
     said.every((word) => word === expected),
-    `${names} should say "${expected}" of the ${login.device} and say: ${said.join(", ")}`,
+    `expected ${names} to report "${expected}" for the ${login.device}'s token, but got ${said.join(", ")}`,
   );
-  stage.tell.fact(`${names} say of the ${login.device}: ${expected}`);
+  stage.tell.fact(`${names} validate the ${login.device}'s token; the result is "${expected}"`);
 }
 
 function everyService<T>(stage: Stage, ask: (service: Service) => Promise<T>): Promise<T[]> {

@@ -2,15 +2,17 @@ import { styleText } from "node:util";
 
 import ora from "ora";
 
-/** Tells the story: one line for each fact, a spinner while the demo waits. */
+/** Prints the demo's output: one line for each result, and a spinner during waits. */
 export interface Narrator {
   chapter(title: string): void;
   fact(text: string): void;
-  /** Shows `text` while `work` runs, then the fact that `tell` makes of its result. */
+  /**
+   * Shows `text` while `work` runs, and then prints the line that `tell` returns for its result.
+   */
   wait<T>(text: string, work: Promise<T>, tell: (result: T) => string): Promise<T>;
 }
 
-/** A narrator for `stream`: colour and a spinner on a terminal, plain lines elsewhere. */
+/** Creates a narrator that uses colour and a spinner on a terminal, and plain lines otherwise. */
 export function createNarrator(stream: NodeJS.WriteStream): Narrator {
   function colour(style: "bold" | "green", text: string): string {
     return styleText(style, text, { stream, validateStream: true });
@@ -18,8 +20,7 @@ export function createNarrator(stream: NodeJS.WriteStream): Narrator {
   function fact(text: string): void {
     stream.write(`  ${colour("green", "✓")} ${text}\n`);
   }
-  // A terminal of no width is one that nobody looks at (`script`, some CI), and ora would clear
-  // lines on it for ever.
+  // On a terminal with zero columns (`script`, some CI systems), ora would clear lines endlessly.
   const isWatched = stream.isTTY && stream.columns > 0;
   return {
     chapter: (title) => {
@@ -27,8 +28,8 @@ export function createNarrator(stream: NodeJS.WriteStream): Narrator {
     },
     fact,
     wait: async (text, work, tell) => {
-      // With its hands off the standard input, Ctrl-C stays the terminal's.
-      // A prefix and no indent: that one leaves the cursor inside the line it cleared.
+      // `discardStdin: false` leaves Ctrl-C to the terminal. `prefixText` is used instead of ora's
+      // `indent`, which leaves the cursor in the middle of the cleared line.
       const spinner = ora({
         text,
         stream,

@@ -6,7 +6,7 @@ import { field, Problem } from "./http.js";
 import { form, page, warning } from "./layout.js";
 import type { Users } from "./users.js";
 
-/** The shortest password that NIST SP 800-63B-4 allows where it alone logs a user in. */
+/** The minimum length that NIST SP 800-63B-4 allows if a password is the only factor. */
 const LENGTH_MIN = 15;
 
 const WHY = {
@@ -15,7 +15,7 @@ const WHY = {
   reasonUser: "Your password was changed. Please log in again.",
 } as const;
 
-/** Makes the routes of the account page and its change of password. */
+/** Creates the routes for the account page and for changing the password. */
 export function accountRoutes(sessions: SessionClient, users: Users): Router {
   const routes = Router();
 
@@ -34,8 +34,8 @@ export function accountRoutes(sessions: SessionClient, users: Users): Router {
       res.status(400).send(accountPage(req, subject, "The current password is wrong."));
       return;
     }
-    // The rotation comes first: in an outage it fails, and nothing has changed. The revocation comes
-    // last, when the old password can start no more sessions.
+    // Rotate first, so that during an outage the request fails before anything has changed. Revoke
+    // last, when the old password can no longer be used to create a session.
     await req.coatcheck.rotate({ trigger: "credential-change" });
     await users.setPassword(subject, field(req, "new"));
     await sessions.revokeSubject(subject, { ...WHY, exceptSessionId: sessionId }).catch(() => {
@@ -75,7 +75,7 @@ function accountPage(req: Request, subject: string, message = ""): string {
     html`<div class="columns">
       <section>
         <h2>Live feed</h2>
-        <p>Log out in another tab, and it ends here.</p>
+        <p>If you log out in another tab, this feed stops.</p>
         <p id="feed-state" role="status">Connecting…</p>
         <p id="feed"></p>
       </section>

@@ -21,7 +21,9 @@ const HEADERS = {
   "x-content-type-options": "nosniff",
 };
 
-/** Makes one instance of the shop. All instances need the same users and the same secret. */
+/**
+ * Creates one instance of the shop. All instances must share the user database and the CSRF secret.
+ */
 export function createShop(sessions: SessionClient, users: Users, csrfSecret: string): Express {
   const auth = coatcheck(sessions, { csrf: { secrets: [csrfSecret] }, onRefusal });
 
@@ -30,7 +32,7 @@ export function createShop(sessions: SessionClient, users: Users, csrfSecret: st
     res.set(HEADERS);
     next();
   });
-  // Files come before `auth`, so that the page about an outage has its styles.
+  // Serve static files before `auth`, so that the error page still has its styles during an outage.
   app.use(express.static(`${import.meta.dirname}/public`));
   app.use(express.urlencoded({ limit: "4kb" }));
   app.use(auth);
@@ -44,14 +46,14 @@ export function createShop(sessions: SessionClient, users: Users, csrfSecret: st
   app.get("/feed", auth.require(), feed);
 
   app.use(() => {
-    throw new Problem(404, "There is no such page.");
+    throw new Problem(404, "This page does not exist.");
   });
   app.use(auth.refusals);
   app.use(onError);
   return app;
 }
 
-/** Shows a refusal, whose status is set already. Only a 401 leads to the login. */
+/** Renders a refused request, whose status is already set. Only a 401 shows the login form. */
 function onRefusal(refusal: SessionRefusal, req: Request, res: Response): void {
   const { status, code, message } = refusal;
   const needsStepUp = code === "insufficient-aal" || code === "authentication-too-old";
@@ -61,7 +63,7 @@ function onRefusal(refusal: SessionRefusal, req: Request, res: Response): void {
   else res.send(problemPage(status, message, ownPage(req.path)));
 }
 
-// eslint-disable-next-line max-params -- Express knows an error middleware by its four parameters
+// eslint-disable-next-line max-params -- Express recognizes error middleware by its four parameters
 function onError(error: unknown, req: Request, res: Response, next: NextFunction): void {
   if (res.headersSent) {
     next(error);
@@ -75,12 +77,13 @@ function onError(error: unknown, req: Request, res: Response, next: NextFunction
 function toProblem(error: unknown): Problem {
   if (error instanceof Problem) return error;
   const unreadable = new Problem(400, "The request could not be read.");
-  // Calls of `sessions` fail with this error. Those of `req.coatcheck` throw refusals.
+  // Methods of `sessions` throw this error. Methods of `req.coatcheck` throw refusals, which
+  // `auth.refusals` handles.
   if (error instanceof SessionAuthorityError) {
     if (error.reason === "invalid-field") return unreadable;
-    return new Problem(503, "That cannot be done right now. Please try again.");
+    return new Problem(503, "The shop is temporarily unavailable. Please try again.");
   }
-  // Express gives a status to its own errors, such as that for a form that is too large.
+  // Express sets `status` on its own errors, for example if a form is too large.
   if (error instanceof Error && "status" in error && Number(error.status) < 500) return unreadable;
   return new Problem(500, "Something went wrong on our side.");
 }

@@ -11,13 +11,16 @@ const COATS = [
   { id: "raincoat", name: "Raincoat", euros: 90 },
 ];
 
-/** Each round has a winner, so this many clicks at once all get through. */
+/**
+ * The number of compare-and-set attempts. One concurrent update wins each attempt, so this many
+ * simultaneous clicks all succeed.
+ */
 const ROUNDS_MAX = 8;
 
-/** The number of each coat, by its id. It is kept as JSON in the attribute `cart`. */
+/** The quantity of each coat by id, stored as JSON in the session attribute `cart`. */
 type Cart = Record<string, number>;
 
-/** Makes the routes of a cart that lives in the session, a visitor's too. */
+/** Creates the routes for a cart that is stored in the session, even for an anonymous visitor. */
 export function cartRoutes(sessions: SessionClient): Router {
   const routes = Router();
 
@@ -25,9 +28,10 @@ export function cartRoutes(sessions: SessionClient): Router {
 
   routes.post("/cart/:id", async (req, res) => {
     const { id } = req.params;
-    if (!COATS.some((coat) => coat.id === id)) throw new Problem(404, "There is no such coat.");
+    if (!COATS.some((coat) => coat.id === id))
+      throw new Problem(404, "This coat is not in the shop.");
     const step = field(req, "change") === "remove" ? -1 : 1;
-    // A visitor gets a session here, and none for looking.
+    // Create an anonymous session when a visitor first changes the cart. Browsing needs no session.
     let session = await req.coatcheck.ensure();
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const cart = cartOf(session);
@@ -44,7 +48,9 @@ export function cartRoutes(sessions: SessionClient): Router {
   return routes;
 }
 
-/** Saves a cart by compare-and-set. False if another tab or instance changed the session first. */
+/**
+ * Saves a cart with compare-and-set. Returns false if another request changed the session first.
+ */
 export async function saveCart(
   req: Request,
   cart: Cart,
@@ -69,7 +75,7 @@ export function totalOf(cart: Cart): number {
   return COATS.reduce((sum, { id, euros }) => sum + euros * (cart[id] ?? 0), 0);
 }
 
-/** Shows a cart, with the next step below it. */
+/** Renders a cart, followed by `nextStep`, such as a checkout button. */
 export function cartView(req: Request, cart: Cart, nextStep: Html): Html {
   if (totalOf(cart) === 0) return html`<p>Your cart is empty.</p>`;
   const lines = COATS.flatMap(({ id, name }) => {

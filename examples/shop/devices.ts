@@ -11,29 +11,30 @@ const WHY = {
   reasonUser: "You were logged out from another device.",
 } as const;
 
-/** Makes the routes where users see and end their own sessions. */
+/** Creates the routes on which users list and revoke their own sessions. */
 export function deviceRoutes(sessions: SessionClient): Router {
   const routes = Router();
 
   routes.get("/devices", async (req, res) => {
     const { subject } = await req.coatcheck.require();
-    // One page has them all: the default policy allows a user three sessions.
+    // One page is enough, because the default policy limits a user to three sessions.
     const { sessions: own } = await sessions.list(subject);
     res.send(devicesPage(req, own));
   });
 
   routes.post("/devices/:sessionId/end", async (req, res) => {
     const { subject } = await req.coatcheck.require();
-    // The id comes from the browser and may be anybody's. With `subject`, a stranger's is not found.
+    // The id comes from the browser and could belong to another user. Passing `subject` makes the
+    // authority treat another user's session as not found.
     const { sessionId } = req.params;
     const { found } = await sessions.revoke({ sessionId }, { ...WHY, subject });
-    if (!found) throw new Problem(404, "You have no such device.");
+    if (!found) throw new Problem(404, "That device was not found in your account.");
     res.redirect(303, "/devices");
   });
 
   routes.post("/devices/end-others", async (req, res) => {
     const { subject, sessionId } = await req.coatcheck.require();
-    // A copy of this browser's cookie is elsewhere too. A new token ends it.
+    // Rotate the token, so that any stolen copy of this browser's cookie stops working too.
     await req.coatcheck.rotate({ trigger: "privilege-change" });
     await sessions.revokeSubject(subject, { ...WHY, exceptSessionId: sessionId });
     res.redirect(303, "/devices");

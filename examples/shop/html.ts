@@ -5,7 +5,7 @@ export interface Html {
 
 type Value = string | number | false | Html | Html[];
 
-/** Makes markup of a template, and escapes every text in it. Put quotes around attributes. */
+/** A template tag that escapes every interpolated string. Always quote attribute values. */
 export function html(parts: TemplateStringsArray, ...values: Value[]): Html {
   return { markup: String.raw({ raw: parts }, ...values.map(render)) };
 }

@@ -1,6 +1,6 @@
 import type { Request } from "express";
 
-/** Ends a request with a status and a sentence for the user. */
+/** An error with an HTTP status and a message that is safe to show to the user. */
 export class Problem extends Error {
   readonly status: number;
 
@@ -10,13 +10,16 @@ export class Problem extends Error {
   }
 }
 
-/** Returns a field of a form. One that is missing, or was sent twice, is empty. */
+/** Returns a form field, or an empty string if it is missing or was sent more than once. */
 export function field(req: Request, name: string): string {
   const value = (req.body as Record<string, unknown> | undefined)?.[name];
   return typeof value === "string" ? value : "";
 }
 
-/** Returns a path if it is a page to come back to, or else "/". So no redirect leaves the shop. */
+/**
+ * Returns the path if it is an allowed redirect target, and "/" otherwise, to prevent open
+ * redirects.
+ */
 export function ownPage(path: string): string {
   return ["/account", "/devices", "/checkout"].includes(path) ? path : "/";
 }

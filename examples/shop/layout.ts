@@ -2,25 +2,25 @@ import type { Request } from "express";
 
 import { type Html, html } from "./html.js";
 
-/** The sentences that `?done=` chooses from. A link cannot put words of its own on a page. */
+/** The notices that `?done=` can select. A fixed list stops a link from injecting its own text. */
 const NOTICES = new Map<unknown, string>([
   ["paid", "Thank you for your order."],
   ["password", "Your password was changed, and your other devices were logged out."],
 ]);
 
-/** Makes a form that changes something, with its CSRF token. */
+/** Renders a POST form that includes the CSRF token. */
 export function form(req: Request, action: string, fields: Html): Html {
   return html`<form method="post" action="${action}">
     <input type="hidden" name="_csrf" value="${req.coatcheck.csrfToken()}" />${fields}
   </form>`;
 }
 
-/** Shows a sentence about what went wrong, if there is one. */
+/** Renders an error message, or nothing if the message is empty. */
 export function warning(message: string): Html | false {
   return message !== "" && html`<p class="warning" role="alert">${message}</p>`;
 }
 
-/** Makes a page with the navigation of a user or a visitor. */
+/** Renders a page with the navigation for a logged-in user or an anonymous visitor. */
 export function page(req: Request, title: string, content: Html): string {
   const links =
     (req.coatcheck.session?.subject ?? "") === ""
@@ -33,7 +33,7 @@ export function page(req: Request, title: string, content: Html): string {
   return frame(title, html`${notice}${content}`, html`<nav>${links}</nav>`);
 }
 
-/** Makes the page for a failure. It offers no login: the user may well be logged in. */
+/** Renders an error page. It has no login link, because the user may still be logged in. */
 export function problemPage(status: number, message: string, back: string): string {
   return frame(
     status === 503 ? "Back in a moment" : "That did not work",

@@ -6,7 +6,7 @@ import { field, ownPage } from "./http.js";
 import { form, page, warning } from "./layout.js";
 import type { Users } from "./users.js";
 
-/** Makes the routes from a password to a cookie, and back. */
+/** Creates the login and logout routes. */
 export function loginRoutes(users: Users): Router {
   const routes = Router();
 
@@ -20,9 +20,11 @@ export function loginRoutes(users: Users): Router {
       res.status(400).send(loginPage(req, next, "The name or the password is wrong."));
       return;
     }
-    // The cart moves into the new session, and the visitor's token ends.
+    // `login` carries the cart over to a new session, and invalidates the visitor's anonymous
+    // token.
     await req.coatcheck.login({ subject, aal: 1, amr: ["pwd"], device: { name: deviceName(req) } });
-    // A change of password since the check has ended all sessions but this late one.
+    // If the password changed after the check above, the revocation that followed may have missed
+    // this new session, so log it out.
     if (!users.isCurrent(subject, credential)) await req.coatcheck.logout();
     res.redirect(303, next);
   });
@@ -36,14 +38,14 @@ export function loginRoutes(users: Users): Router {
 }
 
 function deviceName(req: Request): string {
-  // It is cut, because the parser's patterns are slow on long texts.
+  // Truncate the header, because the parser's regular expressions are slow on long strings.
   const userAgent = req.get("user-agent")?.slice(0, 256) ?? "";
   if (userAgent === "") return "";
   const { browser, os } = Bowser.parse(userAgent);
   return [browser.name, os.name].filter(Boolean).join(" on ");
 }
 
-/** Makes the login form, which leads on to the page `next`. */
+/** Renders the login form. A successful login redirects to `next`. */
 export function loginPage(req: Request, next: string, message = ""): string {
   const fields = html`
     <input type="hidden" name="next" value="${next}" />

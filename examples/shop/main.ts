@@ -1,4 +1,5 @@
-// Starts the shop with an authority of its own. Both forget everything when the process ends.
+// Starts the shop with an in-memory authority. All users and sessions are lost when the process
+// exits.
 
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -13,7 +14,7 @@ import { Users } from "./users.js";
 const authority = await startTestAuthority();
 const sessions = createSessionClient({
   target: authority.address,
-  credentials: "plaintext", // loopback only; leave it out for TLS
+  credentials: "plaintext", // for local development; omit it to use TLS
   tenantId: "acme",
   clientName: "shop",
 });
@@ -32,7 +33,7 @@ process.stdout.write(`
   Name      ada
   Password  ${password}
 
-A payment asks for a one-time code. Press Enter here to get one,
-or give an authenticator app the key ${authenticator.secret.base32}
+Checkout requires a one-time code. Press Enter here to print one,
+or add this key to an authenticator app: ${authenticator.secret.base32}
 `);
 process.stdin.on("data", () => process.stdout.write(`  Code      ${authenticator.generate()}\n`));

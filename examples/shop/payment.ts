@@ -7,16 +7,17 @@ import { field, Problem } from "./http.js";
 import { form, page, warning } from "./layout.js";
 import type { Users } from "./users.js";
 
-/** A payment needs a second factor from the last five minutes. */
+/** A payment requires authentication with a second factor within the last five minutes. */
 const PAYMENT = { minAal: 2, maxAuthAgeMs: 5 * 60_000 };
 
-/** Makes the routes of a payment, and of the step-up that it asks for. */
+/** Creates the routes for checkout and for the step-up authentication that it requires. */
 export function paymentRoutes(sessions: SessionClient, users: Users): Router {
   const routes = Router();
 
   routes.get("/checkout", async (req, res) => {
     const { sessionId } = await req.coatcheck.require(PAYMENT);
-    // The cache may be a moment behind a change at another instance. `get` asks the authority.
+    // The cache may lag behind a change made through another shop instance, so `get` reads from the
+    // authority.
     const session = await sessions.get(sessionId);
     const pay = html`<input type="hidden" name="version" value="${session.version}" /><button>
         Pay
@@ -28,14 +29,15 @@ export function paymentRoutes(sessions: SessionClient, users: Users): Router {
   routes.post("/checkout", async (req, res) => {
     const { sessionId } = await req.coatcheck.require(PAYMENT);
     const session = await sessions.get(sessionId);
-    // The user pays for the cart that they saw, and of two clicks only one empties it.
+    // The version check ensures that the user pays for the cart that they saw, and only once after
+    // a double click.
     const isAsSeen = field(req, "version") === String(session.version);
     if (
       !isAsSeen ||
       totalOf(cartOf(session)) === 0 ||
       !(await saveCart(req, {}, session.version))
     ) {
-      throw new Problem(409, "Your cart has changed, or is paid for already.");
+      throw new Problem(409, "Your cart has changed, or has already been paid for.");
     }
     // A real shop charges here, with the session's id and version as the idempotency key.
     res.redirect(303, "/?done=paid");
@@ -44,10 +46,10 @@ export function paymentRoutes(sessions: SessionClient, users: Users): Router {
   routes.post("/confirm", async (req, res) => {
     const { subject } = await req.coatcheck.require();
     if (!(await users.spendCode(subject, field(req, "code")))) {
-      res.status(400).send(confirmPage(req, "The code is wrong, or was used already."));
+      res.status(400).send(confirmPage(req, "The code is wrong, or has already been used."));
       return;
     }
-    // The higher level comes with a new token, so a copy of the old one gains nothing.
+    // Raising the assurance level issues a new token, so a stolen copy of the old token cannot pay.
     await req.coatcheck.rotate({ trigger: "reauthentication", aal: 2, amr: ["pwd", "otp"] });
     res.redirect(303, "/checkout");
   });
@@ -55,7 +57,7 @@ export function paymentRoutes(sessions: SessionClient, users: Users): Router {
   return routes;
 }
 
-/** Makes the form that asks for the second factor. */
+/** Renders the form that asks for the second factor. */
 export function confirmPage(req: Request, message = ""): string {
   const fields = html`
     <p>Before you pay, enter the six digits from your authenticator app.</p>

@@ -5,7 +5,9 @@ import { RateLimiterMemory } from "rate-limiter-flexible";
 
 import { Problem } from "./http.js";
 
-/** One of the settings in OWASP's cheat sheet on password storage. It takes 16 MiB. */
+/**
+ * One of the scrypt settings that OWASP's password storage cheat sheet recommends. It uses 16 MiB.
+ */
 const SCRYPT = { N: 2 ** 14, r: 8, p: 5 };
 
 interface Credential {
@@ -16,24 +18,27 @@ interface Credential {
 interface Account {
   credential: Credential;
   readonly totp: TOTP;
-  /** The period of the last code that was accepted. No code is accepted twice. */
+  /** The TOTP time step of the last accepted code, which prevents a code from being used twice. */
   spentPeriod: number;
 }
 
-/** The stand-in for your database of users. Coatcheck knows nothing of passwords. */
+/** An in-memory substitute for your user database. Coatcheck does not store or check passwords. */
 export class Users {
   readonly #users = new Map<string, Account>();
-  /** Five wrong guesses in 15 minutes: without a limit, six digits are soon found. */
+  /** Allows five wrong guesses in 15 minutes, because a six-digit code is easy to brute-force. */
   readonly #guesses = new RateLimiterMemory({ points: 5, duration: 15 * 60 });
 
-  /** Adds a user, and returns what goes into their authenticator app. */
+  /** Adds a user, and returns the TOTP generator with the secret for their authenticator app. */
   async add(name: string, password: string): Promise<TOTP> {
     const totp = new TOTP({ issuer: "Coat shop", label: name });
     this.#users.set(name, { credential: await derive(password), totp, spentPeriod: 0 });
     return totp;
   }
 
-  /** Returns the credential that a password matches. An unknown name takes as long as a known one. */
+  /**
+   * Returns the user's credential if the password is correct. An unknown name takes as long as a
+   * known one, so that timing does not reveal which users exist.
+   */
   async checkPassword(name: string, password: string): Promise<Credential | undefined> {
     await this.#countGuess(`password ${name}`);
     const credential = this.#users.get(name)?.credential;
@@ -52,7 +57,7 @@ export class Users {
     this.#get(name).credential = await derive(password);
   }
 
-  /** True for a one-time code that is right and was not used before. */
+  /** Returns true if a one-time code is correct and unused, and marks it as used. */
   async spendCode(name: string, code: string): Promise<boolean> {
     await this.#countGuess(`code ${name}`);
     const account = this.#get(name);

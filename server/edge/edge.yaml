@@ -1,10 +1,10 @@
-# The rules that the configurations of the proxies in this folder name.
+# Sample rules for the edge. The proxy configurations in this directory refer to them by name.
 tenant: acme
 
 rules:
-  # Anybody passes. The service is told who, if there is a session.
+  # Allows every request. If it has a session, the service receives the user's identity.
   public: { session: optional }
-  # A user who is logged in.
+  # Requires a logged-in user.
   user: {}
-  # A user who has lately shown a second factor.
+  # Requires a user who authenticated with a second factor in the last 10 minutes.
   payment: { min_aal: 2, max_auth_age: 10m }

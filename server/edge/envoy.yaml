@@ -1,4 +1,6 @@
-# Envoy on port 8080 asks the edge on 7481 and 7480, for a service on 8000. Add your own address and TLS.
+# Envoy listens on port 8080, checks each request with the edge on port 7481 (gRPC), and forwards it
+# to your service on port 8000. The session and key endpoints go to the edge's HTTP port, 7480.
+# For production, set your own address and add TLS.
 #
 #     envoy -c envoy.yaml
 
@@ -24,13 +26,14 @@ static_resources:
             virtual_hosts:
             - name: site
               domains: ["*"]
-              # The rule of every route that names none.
+              # The default rule, for routes that do not set their own.
               typed_per_filter_config:
                 edge:
                   "@type": &per_route type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute
                   check_settings: { context_extensions: { rule: user } }
               routes:
-              # Paths that a service may read as another route than Envoy does. \C is any byte, UTF-8 or not.
+              # Reject paths that the service could interpret as a different route than Envoy does.
+              # \C matches any byte, even in invalid UTF-8.
               - match: { safe_regex: { regex: '(?i)\C*(//|/\.([./]|$)|[;#\x5c]|%([01]|2[5d-f]|3[\db]|[46][^0]|5[\dacf]|7[\da]))\C*' } }
                 direct_response: { status: 400 }
                 typed_per_filter_config: &unasked { edge: { "@type": *per_route, disabled: true } }
@@ -43,7 +46,8 @@ static_resources:
                 route: { cluster: service }
                 typed_per_filter_config:
                   edge: { "@type": *per_route, check_settings: { context_extensions: { rule: payment } } }
-              # The service sets the session's cookie here, and none of the edge's may overwrite it.
+              # The service sets the session cookie on this route. Skip the check, so that a cookie
+              # from the edge cannot overwrite it.
               - match: { path: /login }
                 route: { cluster: service }
                 typed_per_filter_config: *unasked
@@ -57,7 +61,7 @@ static_resources:
                 route: { cluster: service }
 
           http_filters:
-          # The client's identity headers go first, in any spelling.
+          # Before the check, strip identity headers that the client sent, with any separator.
           - name: strip
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
@@ -74,7 +78,7 @@ static_resources:
           - name: router
             typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router }
 
-          # Without an answer from the edge, Envoy gives the edge's own 503.
+          # If the edge does not respond, return the same 503 response that the edge uses.
           local_reply_config:
             mappers:
             - filter:

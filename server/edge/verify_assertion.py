@@ -1,9 +1,11 @@
-"""Verifies the header x-session-assertion. Copy this file, and `pip install "pyjwt[crypto]"`.
+"""Verifies the signed JWT that the Coatcheck edge sends in the x-session-assertion header.
+
+Copy this file into your project, and run `pip install "pyjwt[crypto]"`.
 
     verifier = Verifier("http://127.0.0.1:7480/.well-known/jwks.json", "https://shop.example", "shop")
-    answer = verifier.verify(request.headers.get("x-session-assertion"))
-    if answer.kind == "valid":
-        print(answer.claims.get("sub"), answer.claims["sid"])
+    result = verifier.verify(request.headers.get("x-session-assertion"))
+    if result.kind == "valid":
+        print(result.claims.get("sub"), result.claims["sid"])
 """
 
 import http.client
@@ -18,18 +20,25 @@ from urllib.parse import urlsplit
 import jwt
 
 TYPE = "coatcheck+jwt"
-# The least time between two fetches for an unknown key, which anybody can name, or after a failure.
+# The minimum time before the keys are fetched again after a failure, or for an unknown key id.
+# Without it, any client could trigger fetches by inventing key ids.
 COOLDOWN_S = 1
-# The time by which an assertion may be from the future before this clock counts as wrong.
+# If an assertion was issued further in the future than this, the local clock is considered wrong.
 SKEW_MAX_S = 1
 FETCH_TIMEOUT_S = 5
-# Far more than an edge's 8 keys take.
+# The maximum size of the key set, with a wide margin for an edge's 8 keys.
 KEYS_BYTES_MAX = 65_536
 
 
 class Verification(NamedTuple):
-    """`valid` has claims. `invalid` is for no-assertion, expired or refused. `unavailable` is a
-    503, for keys or clock. `expired` says nothing of the session: the request took too long."""
+    """The result of a verification. `kind` is one of:
+
+    - "valid": `claims` holds the user's identity.
+    - "invalid": `reason` is "no-assertion", "refused" or "expired". An expired assertion means
+      that the request took too long, not that the session has ended.
+    - "unavailable": respond with 503. `reason` is "keys" if the public keys could not be fetched,
+      or "clock" if the local clock is behind the edge's.
+    """
 
     kind: str
     reason: Optional[str] = None
@@ -41,18 +50,21 @@ class _KeysUnavailable(Exception):
 
 
 class Verifier:
-    """One for the process; threads may share it. The tolerance adds to the bound. Raises
-    ValueError for an argument that breaks its bound."""
+    """Verifies assertions. Create one per process; it is thread-safe.
+
+    `clock_tolerance_s` extends the time for which a revoked session can be accepted. The
+    constructor raises ValueError for an invalid argument.
+    """
 
     def __init__(self, jwks_url, issuer, audience, *, clock_tolerance_s=0, keys_max_age_s=30):
         if not re.match(r"https://|http://(localhost|127\.0\.0\.1|\[::1\])(:\d+)?/", jwks_url):
-            raise ValueError("jwks_url must be a URL with https, or with http on loopback")
+            raise ValueError("jwks_url must be an https URL, or an http URL on a loopback address")
         if not issuer or not audience:
             raise ValueError("issuer and audience must not be empty")
         if not 0 <= clock_tolerance_s <= 1:
-            raise ValueError("clock_tolerance_s must be from 0 to 1")
+            raise ValueError(f"clock_tolerance_s must be from 0 to 1, got {clock_tolerance_s}")
         if not 0 <= keys_max_age_s <= 600:
-            raise ValueError("keys_max_age_s must be from 0 to 600")
+            raise ValueError(f"keys_max_age_s must be from 0 to 600, got {keys_max_age_s}")
         self._url = urlsplit(jwks_url)
         self._expected = {"algorithms": ["EdDSA"], "issuer": issuer, "audience": audience}
         self._tolerance_s = clock_tolerance_s
@@ -62,7 +74,7 @@ class Verifier:
         self._fetching = threading.Lock()
 
     def verify(self, assertion) -> Verification:
-        """Judges the header's value. It blocks while it fetches keys."""
+        """Verifies the header's value. Blocks if the public keys have to be fetched."""
         if not isinstance(assertion, str) or assertion == "":
             return Verification("invalid", "no-assertion")
         try:
@@ -98,7 +110,7 @@ class Verifier:
         return age_s >= self._keys_max_age_s or (kid not in keys and age_s >= COOLDOWN_S)
 
     def _fetch(self):
-        """Fetches the keys. It follows no redirect and takes no proxy from the environment."""
+        """Fetches the public keys, without following redirects or using proxy variables."""
         url, asked_at = self._url, time.monotonic()
         if asked_at < self._failed_at + COOLDOWN_S:
             raise _KeysUnavailable

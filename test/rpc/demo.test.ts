@@ -26,16 +26,16 @@ afterEach(async () => {
 });
 
 describe("npm run demo", () => {
-  it("tells the whole story and exits 0", async () => {
+  it("passes all its checks and exits with 0", async () => {
     const { demo } = await startDemo();
     const exit = await demo.exited;
 
     expect(exit, demo.stderr).toMatchObject({ code: 0 });
-    expect(demo.stdout).toMatch(/^All of it happened, in \d+\.\d s\.$/m);
+    expect(demo.stdout).toMatch(/^All checks passed in \d+\.\d s\.$/m);
     expect(demo.stdout).not.toContain("\u001b[");
   });
 
-  // A SIGKILL leaves it no time to end the others: they have to notice.
+  // After SIGKILL, the demo cannot stop its child processes, so they have to exit by themselves.
   it.each(["SIGINT", "SIGTERM", "SIGHUP", "SIGKILL"] as const)(
     "leaves no process behind after %s",
     async (signal) => {
@@ -49,7 +49,7 @@ describe("npm run demo", () => {
     },
   );
 
-  it("says in one sentence what is wrong with the configuration", async () => {
+  it("reports an invalid setting without a stack trace", async () => {
     const demo = startChild("demo/demo.ts", { env: { COATCHECK_MAX_STALENESS: "fast" } });
     running.push(demo);
     const { code } = await demo.exited;

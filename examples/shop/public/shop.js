@@ -1,5 +1,5 @@
-// Chromium keeps even a `no-store` page for the back button while the cookies stay the same.
-// They do stay the same when another device ends the session, so ask the server again.
+// Chromium restores even a `no-store` page from the back/forward cache if the cookies are
+// unchanged. A logout from another device does not change them, so reload the page from the server.
 addEventListener("pageshow", (event) => {
   if (!event.persisted) return;
   document.body.hidden = true;
@@ -17,13 +17,13 @@ function listen() {
   source.onerror = () => {
     source.close();
     feed.textContent = "";
-    show("warning", "Interrupted. Connecting again…");
+    show("warning", "Connection lost. Reconnecting…");
     setTimeout(resume, 1000);
   };
 }
 
-// An outage ends the stream too, and so does a new token in another tab. Neither is a logout.
-// An EventSource tells no status, so a request of its own finds out.
+// The stream also ends during an outage, or when another tab rotates the token, and neither is a
+// logout. EventSource does not expose the HTTP status, so a separate request finds the cause.
 async function resume() {
   const refusal = await fetch("/me", { headers: { accept: "application/json" } })
     .then((response) => (response.status === 401 ? response.json() : undefined))
