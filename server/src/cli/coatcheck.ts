@@ -1,11 +1,12 @@
 #!/usr/bin/env node
-// The operator's command: `npm run coatcheck -- --help`.
+// The entry point of the `coatcheck` command. In a clone, run `npm run coatcheck -- --help`.
 
 import { runOperator } from "./operator/program.js";
 
-// The gRPC library warns of an address without a name, which is no concern of an operator.
+// Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
+// and an operator cannot fix.
 process.noDeprecation = true;
-// A reader that closes the pipe has seen enough: `coatcheck audit | head`.
+// A closed pipe is not an error, as in `coatcheck audit | head`.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code !== "EPIPE") throw error;
   process.exit(0);

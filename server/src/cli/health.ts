@@ -1,10 +1,10 @@
-// Asks an authority for its health and says it with the exit code: 0 is SERVING. A container's
-// health check, because the image holds nothing that could ask but Node.
+// The container's health check, written for Node because the image has no other gRPC client. It
+// exits with 0 if the authority reports SERVING.
 //
-//   node dist/cli/health.js [service] [address]
+// Usage: node dist/cli/health.js [service] [address]
 //
-// The service "" is readiness (the default), "liveness" ignores Redis. It asks where the
-// environment says that the authority listens, with the authority's certificates if it has any.
+// The default service "" checks readiness, and "liveness" ignores Redis. The default address and
+// the TLS files come from the authority's environment variables.
 
 import { omitIpServerName } from "@coatcheck/proto";
 import { type ChannelCredentials, Client, credentials, Metadata } from "@grpc/grpc-js";
@@ -41,15 +41,15 @@ function main([service = "", address]: readonly string[]): void {
   );
 }
 
-/** Every interface is no place to connect to: this machine is asked by its loopback address. */
+/** Returns the address to connect to, replacing a wildcard listen address with loopback. */
 function addressOf({ listen: { host, port } }: EnvironmentSettings): string {
   if (host === "0.0.0.0") return `127.0.0.1:${port}`;
   if (host.includes(":")) return `[${host === "::" ? "::1" : host}]:${port}`;
   return `${host}:${port}`;
 }
 
-// It is asked on its own machine whether it serves, so who it is need not be proved. To an
-// authority that asks for client certificates it shows the authority's own.
+// The check runs on the authority's own machine, so it does not verify the server certificate. It
+// presents the authority's certificate in case client certificates are required.
 function security({ tls }: EnvironmentSettings): ChannelCredentials {
   if (tls === undefined) {
     return credentials.createInsecure();

@@ -14,17 +14,20 @@ import type { Log } from "../base/log.js";
 import { type Identity, identityOf } from "./identity.js";
 import type { EdgeRule, EdgeSettings } from "./settings.js";
 
-/** A request to a service, as a proxy describes it in any of its protocols. */
+/** A client's request as the proxy describes it, over either forward-auth or ext_authz. */
 export interface ProxyRequest extends Pick<GateRequest<unknown>, "header" | "ipAddress"> {
-  /** The name that the proxy gave. Nothing of the request, its path least of all, chooses it. */
+  /** The name of the rule, chosen by the proxy. The edge never derives it from the request path. */
   readonly rule: string;
-  /** Empty if the proxy did not say. */
+  /** The client's HTTP method, or an empty string if the proxy did not send it. */
   readonly method: string;
-  /** `pass`: to a service, with an assertion. `show`: to the user, without. */
+  /**
+   * `pass` returns the identity for a service, with an assertion if the rule has an audience.
+   * `show` returns it for the user, without an assertion. `logout` revokes the session.
+   */
   readonly action: "pass" | "show" | "logout";
 }
 
-/** The answer. The request may go on if there is no refusal. */
+/** The result of a check. The request is allowed if there is no refusal. */
 export interface Decision {
   readonly refusal?: SessionRefusal;
   readonly identity?: Identity;
@@ -33,7 +36,7 @@ export interface Decision {
   readonly cookies: readonly string[];
 }
 
-/** The settings of one file, with the gate that was made of them. */
+/** The settings from one version of the file, with the gate built from them. */
 export interface Gated extends EdgeSettings {
   readonly gate: SessionGate<EdgeRule>;
 }
@@ -45,11 +48,17 @@ interface DeciderParts {
   readonly decisions: Counter;
 }
 
-/** The time between two lines of the log about one cause, in ms: every request may meet it. */
+/**
+ * The minimum time between two log lines about one cause, in ms, because it can affect every
+ * request.
+ */
 const WARN_EVERY_MS = 10_000;
-/** The longest rest of a lease that is waited out rather than signed, in ms. */
+/**
+ * The longest remaining lease, in ms, that the edge lets expire instead of signing an assertion
+ * with it.
+ */
 const REST_MAX_MS = 250;
-/** Advice in the log, for the refusals of the authority that only an operator can end. */
+/** Hints to log for errors from the authority that only an operator can fix. */
 const HINTS = new Map([
   [
     "caller-unknown",
@@ -61,7 +70,7 @@ const HINTS = new Map([
   ],
 ]);
 
-/** Decides about requests, for every protocol alike. */
+/** Allows or refuses requests. The HTTP and gRPC listeners share it. */
 export class Decider {
   readonly #parts: DeciderParts;
   readonly #warnedAtMs = new Map<string, number>();
@@ -70,7 +79,7 @@ export class Decider {
     this.#parts = parts;
   }
 
-  /** Answers a request. Whatever goes wrong is a refusal with 503. */
+  /** Checks a request. Any unexpected error becomes a refusal with status 503. */
   async decide(request: ProxyRequest): Promise<Decision> {
     const settings = this.#parts.settings.current;
     const rule = settings.rules.get(request.rule);
@@ -83,7 +92,8 @@ export class Decider {
         );
       if (request.method === "")
         throw unavailable("the proxy did not send the X-Forwarded-Method header");
-      // The gate follows nothing beyond `writeHeaders`. Spreads stand last: V8 is slow to add to one.
+      // `onEnd` is unused, because the visit ends at `writeHeaders`. Spreads come last in these
+      // object literals, because V8 is slow to add properties after a spread.
       visit = await settings.gate.open({ native: rule, onEnd: ignore, ...request });
       if (visit.refusal !== undefined) throw visit.refusal;
       verdict = await this.#judge(visit.coatcheck, request, { signer: settings.signer, ...rule });
@@ -127,8 +137,8 @@ export class Decider {
   }
 
   /**
-   * Requires a session, and says until when a cache could have gone on accepting it (S-63). The
-   * clock is read before the request, so that a pause anywhere makes that sooner and never later.
+   * Requires a valid session, and returns the time until which a cache could accept it (S-63). The
+   * clock is read before the validation, so a pause can make that time earlier but never later.
    */
   async #prove(
     coatcheck: RequestSession,
@@ -142,7 +152,8 @@ export class Decider {
     if (validation.kind !== "valid")
       throw unavailable("the session's validation result changed before the assertion was signed");
     const { holdsForMs, ageMs, source } = validation;
-    // Without Syncs a lease runs out. An assertion from its very end would expire on its way.
+    // If Syncs fail, the lease runs out. An assertion signed in its last moments would expire in
+    // transit, so wait and validate again.
     if (mayWait && source === "cache" && holdsForMs < Math.min(REST_MAX_MS, ageMs / 8)) {
       await new Promise<void>((resolve) => clock.setTimer(holdsForMs + 2, resolve));
       return await this.#prove(coatcheck, demands, false);
@@ -173,5 +184,5 @@ function unavailable(cause: unknown): SessionRefusal {
 }
 
 function ignore(): void {
-  // The edge sees neither the service's response nor its end.
+  // The gate's callbacks for the response do nothing, because the edge never sees that response.
 }

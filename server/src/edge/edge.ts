@@ -27,13 +27,16 @@ type Protocol = "http" | "grpc" | "metrics";
 
 /** The options of an edge. */
 export interface EdgeOptions {
-  /** The path of its file, which is followed while it runs. */
+  /** The path of the edge's YAML file, which is reloaded when it changes. */
   readonly configurationPath: string;
-  /** The way to the authority. */
+  /** The SDK options for connecting to the authority. */
   readonly authority: Omit<SessionClientOptions, "tenantId" | "tenantIds" | "clientName">;
-  /** The addresses. A protocol without one is not served. */
+  /** The listen address of each protocol. A protocol without an address is not served. */
   readonly listen: Readonly<Partial<Record<Protocol, ListenAddress | undefined>>>;
-  /** True if other machines may reach it, though it has no TLS and believes whoever asks. */
+  /**
+   * Allows non-loopback addresses, although the edge has no TLS and does not authenticate the
+   * proxy.
+   */
   readonly dangerousPlaintext?: boolean | undefined;
   readonly log: Log;
   readonly clock?: Clock;
@@ -42,16 +45,16 @@ export interface EdgeOptions {
 /** A running edge. */
 export interface Edge {
   readonly addresses: Readonly<Partial<Record<Protocol, string>>>;
-  /** Reads the file again. One that cannot be used changes nothing. */
+  /** Reloads the YAML file. If it is invalid, the current settings stay in effect. */
   reload(): void;
   close(): Promise<void>;
 }
 
-/** An address that cannot be had, or may not be. */
+/** A listen address is unavailable, or is not allowed without `dangerousPlaintext`. */
 export class ListenError extends Error {}
 
 /**
- * Starts an edge, whether or not the authority is there. Rejects with a `ConfigurationFileError` or
+ * Starts an edge, even if the authority is unreachable. Rejects with a `ConfigurationFileError` or
  * a `ListenError`.
  */
 export async function startEdge(options: EdgeOptions): Promise<Edge> {
@@ -110,12 +113,12 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
     throw error;
   }
   settings.start();
-  // It connects before the first request. The client itself logs why it cannot.
+  // Connect before the first request. The SDK client logs connection failures itself.
   sessions.ready().catch(() => undefined);
   return { addresses, reload: settings.reload.bind(settings), close };
 }
 
-/** Reads the file. Each version of it gets a gate of its own, and all share one client. */
+/** Loads the YAML file. Each reload builds a new gate, and all gates share one SDK client. */
 function followFile(options: EdgeOptions): LiveFile<Gated & { sessions: SessionClient }> {
   const { configurationPath: path, authority, log, clock = systemClock } = options;
   const shared = { clock, logger: loggerOf(log) };

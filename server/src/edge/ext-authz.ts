@@ -6,7 +6,9 @@ import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
 import type { Decider, Decision } from "./decider.js";
 import { identityHeaders } from "./identity.js";
 
-/* The edge for Envoy's filter `ext_authz`. `server/edge/proto` has the fields that are used. */
+/*
+ * The gRPC service for Envoy's `ext_authz` filter. `server/edge/proto` defines the fields it uses.
+ */
 
 type Texts = Readonly<Partial<Record<string, string>>>;
 
@@ -34,17 +36,20 @@ const CODES = {
   503: status.UNAVAILABLE,
 };
 
-/** An identity header in any spelling: CGI and WSGI read other signs as a dash. */
+/**
+ * Matches an identity header with any separator, because CGI and WSGI treat other characters as a
+ * dash.
+ */
 const IDENTITY_HEADER = /^x[^a-z\d]session[^a-z\d]/i;
 
 const LIMITS = {
-  // Envoy takes 60 KiB of headers by default.
+  // Envoy accepts 60 KiB of headers by default.
   "grpc.max_receive_message_length": 256 * 1_024,
   "grpc.max_concurrent_streams": 1_024,
   "grpc.enable_channelz": 0,
 };
 
-/** Makes the server, which is not bound yet. */
+/** Creates the ext_authz server without binding it to an address. */
 export function createExtAuthzServer(decider: Decider): Server {
   const includeDirs = [fileURLToPath(new URL("../../edge/proto", import.meta.url))];
   const contract = loadSync("envoy/service/auth/v3/external_auth.proto", { includeDirs });
@@ -101,7 +106,7 @@ function toResponse({ refusal, identity, assertion, cookies }: Decision, sent: T
       headers: Object.entries(injected)
         .filter(([, value]) => value !== "")
         .map((header) => option(header)),
-      // Envoy removes after it has set.
+      // Envoy removes headers after it sets them, so this list must not include the ones set above.
       headersToRemove: [...named].filter((name) => (injected[name] ?? "") === ""),
       responseHeadersToAdd: forUser,
     },

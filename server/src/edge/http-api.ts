@@ -15,12 +15,12 @@ import type { Decider, Decision, ProxyRequest } from "./decider.js";
 import { identityHeaders } from "./identity.js";
 import { renderOpenApi } from "./openapi-page.js";
 
-/* The edge over HTTP. `server/edge/openapi.yaml` is its contract. */
+/* The edge's HTTP API, which `server/edge/openapi.yaml` specifies. */
 
 interface Reply {
   readonly status: number;
   readonly headers?: OutgoingHttpHeaders;
-  /** A text, or what is sent as JSON. */
+  /** A string is sent as it is, and an object is sent as JSON. */
   readonly body?: string | object;
 }
 
@@ -29,14 +29,14 @@ interface ApiParts {
   readonly publicKeys: () => Promise<readonly object[]>;
 }
 
-/** A route: its method, unless it takes any, and its answer. */
+/** A route's HTTP method, or undefined for any method, and its handler. */
 type Route = readonly [
   string | undefined,
   (request: IncomingMessage, rule: string, body: Buffer) => Reply | Promise<Reply>,
 ];
 
 const CONTRACT = new URL("../../edge/openapi.yaml", import.meta.url);
-/** The body of a validation, in bytes: a token, an address and a user agent. */
+/** The maximum size of a validate request, which holds a token, an IP address and a user agent. */
 const JSON_BYTES_MAX = 16_384;
 
 const NO_BODY = Buffer.alloc(0);
@@ -47,7 +47,7 @@ const presented = z.strictObject({
   user_agent: z.string().optional(),
 });
 
-/** Makes the function that answers every request. */
+/** Creates the request listener for the edge's HTTP server. */
 export function createHttpApi(parts: ApiParts): RequestListener {
   const routes = new Map(Object.entries(routesOf(parts)));
 
@@ -83,7 +83,7 @@ export function createHttpApi(parts: ApiParts): RequestListener {
         if (isUnread) endUnread(response, text);
         else response.end(text);
       })
-      // Its sender has hung up within the body.
+      // The client disconnected while it was sending the body.
       .catch(() => response.destroy());
   };
 }
@@ -93,7 +93,8 @@ function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
     "/v1/auth/": [
       undefined,
       async (request, rule) => {
-        // Traefik matches `GET x:http://host/payment` as `/`, and sends the service all after `x:`.
+        // Traefik routes `GET x:http://host/payment` as `/`, but forwards everything after `x:` to
+        // the service.
         if (request.headers["x-forwarded-uri"]?.toString().startsWith("/") === false)
           return mistake(400, "X-Forwarded-Uri must begin with /");
         const method = request.headers["x-forwarded-method"]?.toString() ?? "";
@@ -134,14 +135,14 @@ function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
   };
 }
 
-/** Describes the request that a proxy was sent, from the one that it sends. */
+/** Reconstructs the client's request from the headers that the proxy forwarded. */
 function forwarded({ headers }: IncomingMessage): Pick<ProxyRequest, "header" | "ipAddress"> {
   return {
-    // The last address is the one that the proxy saw. Those before it are its client's words.
+    // The last address is the one that the proxy saw. The client can forge the earlier ones.
     ipAddress: headers["x-forwarded-for"]?.toString().split(",").at(-1)?.trim(),
     header(name) {
       if (name === "host") return (headers["x-forwarded-host"] ?? headers.host)?.toString();
-      // A proxy does not pass on `Upgrade`, but the other headers of a handshake.
+      // A proxy drops `Upgrade` but forwards the other headers of a WebSocket handshake.
       if (name === "upgrade") return "sec-websocket-version" in headers ? "websocket" : undefined;
       return headers[name]?.toString();
     },
@@ -165,7 +166,10 @@ async function validate(decider: Decider, body: Buffer, rule: string): Promise<R
   return asJson(await decider.decide({ ...described, rule, method: "GET", action: "pass" }));
 }
 
-/** Reads the body if the route uses it or its length is unknown. Undefined: it is too large. */
+/**
+ * Reads the body if the route uses it or its length is unknown. Returns undefined if it is too
+ * large.
+ */
 async function bodyOf(request: IncomingMessage, route: string): Promise<Buffer | undefined> {
   if (isForwardAuth(request, route)) return NO_BODY;
   if (isDeclaredTooLarge(request)) return undefined;
@@ -182,7 +186,7 @@ function isForwardAuth({ method, headers }: IncomingMessage, route: string): boo
   return isForwarded || method === "GET" || method === "HEAD";
 }
 
-/** Undefined if the body is too long or not JSON. */
+/** Returns undefined if the body is too long or is not JSON. */
 function parseJson(body: Buffer): unknown {
   try {
     return body.length > JSON_BYTES_MAX ? undefined : JSON.parse(decodeText(body));
@@ -191,7 +195,10 @@ function parseJson(body: Buffer): unknown {
   }
 }
 
-/** Answers forward-auth. All is in single headers too: nginx reads no body, and one header of a name. */
+/**
+ * Builds a forward-auth response. The refusal and each cookie also get their own header, because
+ * nginx's auth_request ignores the body and reads only one header of each name.
+ */
 function forProxy(decision: Decision): Reply {
   const { identity, assertion, cookies, refusal } = decision;
   const reply = replyOf(decision, { status: 200, headers: identityHeaders(identity, assertion) });

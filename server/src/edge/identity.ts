@@ -1,7 +1,7 @@
 import type { Session } from "@coatcheck/client";
 import type { AssertionClaims } from "@coatcheck/client/assertions";
 
-/** The facts that services are told of a session: in headers, as JSON, and in an assertion. */
+/** The session data that services receive in headers, in JSON and in assertions. */
 export type Identity = Omit<AssertionClaims, "iss" | "aud" | "iat" | "exp">;
 
 /** Describes a session, with the attributes that a rule names. */
@@ -21,8 +21,8 @@ export function identityOf(session: Session, keys: readonly string[]): Identity 
 }
 
 /**
- * Makes the headers for a service. They are always the same ones, and empty where there is nothing
- * to say: a proxy that copies them has then overwritten whatever its client sent (S-62).
+ * Builds the identity headers for a service. Every header is always present, even if it is empty,
+ * so that a proxy that copies them overwrites any that the client forged (S-62).
  */
 export function identityHeaders(identity?: Identity, assertion = ""): Record<string, string> {
   return {
@@ -39,7 +39,10 @@ export function identityHeaders(identity?: Identity, assertion = ""): Record<str
   };
 }
 
-/** Percent-encodes what a proxy could trim, split or expand, so that no two subjects look alike. */
+/**
+ * Percent-encodes characters that a proxy could trim, split or expand, so that subjects stay
+ * distinct.
+ */
 function escape(text = ""): string {
   return text.replace(/[^\w.:@|-]+/g, encodeURIComponent);
 }

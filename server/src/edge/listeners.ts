@@ -10,29 +10,33 @@ import type { ListenAddress } from "../base/listen-address.js";
 import { within } from "../base/within.js";
 import { bind } from "../transport/bind.js";
 
-/** A server on its address, `host:port`. Closing lets the requests under way finish. */
+/** A running server and its `host:port`. Closing it lets requests in flight finish. */
 export interface Listener {
   readonly address: string;
   close(): Promise<void>;
 }
 
-/** The time that requests have to finish, in ms: several deadlines of a request to the authority. */
+/**
+ * The time that requests in flight get to finish at shutdown, in ms. It covers several calls to the
+ * authority.
+ */
 const DRAIN_MS = 5_000;
-/** The connections held at once. A proxy needs one for each request under way. */
+/** The maximum number of open connections. A proxy needs one for each request in flight. */
 const CONNECTIONS_MAX = 10_000;
 
 const HTTP_OPTIONS = {
-  // More than nginx and Envoy take from a client.
+  // This is more than nginx and Envoy accept from a client.
   maxHeaderSize: 65_536,
   headersTimeout: 10_000,
   requestTimeout: 10_000,
-  // By default Node enforces those two only every 30 s.
+  // By default, Node checks the two timeouts above only every 30 s.
   connectionsCheckingInterval: 1000,
-  // Longer than proxies keep a connection: one that the edge closes may be taken at that moment.
+  // Let the proxy close idle connections first, so that it never reuses one that the edge is
+  // closing.
   keepAliveTimeout: 300_000,
 };
 
-/** Serves HTTP. Rejects where the address cannot be had. */
+/** Starts the HTTP listener. Rejects if it cannot bind the address. */
 export async function listenHttp(
   answer: RequestListener,
   { host, port }: ListenAddress,
@@ -43,7 +47,8 @@ export async function listenHttp(
   });
   continueSmallBodies(server);
   server.maxConnections = CONNECTIONS_MAX;
-  // Node would drop those beyond a number without a word, and the proxy's own may be the last.
+  // By default Node silently drops headers beyond a limit, and the proxy's own headers may come
+  // last.
   server.maxHeadersCount = 0;
   await once(server.listen(port, host), "listening");
   return {
@@ -55,7 +60,7 @@ export async function listenHttp(
   };
 }
 
-/** Serves gRPC. Rejects where the address cannot be had. */
+/** Starts the gRPC listener. Rejects if it cannot bind the address. */
 export async function listenGrpc(server: Server, listen: ListenAddress): Promise<Listener> {
   const { address } = await bind(server, listen, ServerCredentials.createInsecure());
   return {

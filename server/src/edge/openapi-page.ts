@@ -1,6 +1,9 @@
 import { parse, stringify } from "yaml";
 
-/* Shows the contract as one page without a script, so that it can be read where no CDN is reached. */
+/*
+ * Renders the OpenAPI document as one page without scripts, so that it works without access to a
+ * CDN.
+ */
 
 interface Described {
   readonly description: string;

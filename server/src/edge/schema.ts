@@ -2,7 +2,7 @@ import { z } from "zod";
 
 import { duration, name, tenantId, whole } from "../configuration/fields.js";
 
-/* The file of an edge. `docs/operations/edge.md` says what each key means. */
+/* The schema of the edge's YAML file. `docs/operations/edge.md` explains each key. */
 
 const DAY_MS = 86_400_000;
 const text = z
@@ -37,7 +37,7 @@ const rule = z
     },
   );
 
-/** The schema of the file. */
+/** Validates the edge's YAML file and fills in the defaults. */
 export const edgeSchema = z.strictObject({
   tenant: tenantId(),
   rules: z.record(name(), rule),
@@ -62,5 +62,5 @@ export const edgeSchema = z.strictObject({
   cache_entries_max: whole({ min: 0, max: 10_000_000 }).optional(),
 });
 
-/** The file, as it was read. */
+/** The edge's YAML file after validation. */
 export type EdgeFile = z.output<typeof edgeSchema>;

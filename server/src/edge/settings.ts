@@ -9,7 +9,7 @@ import { ConfigurationFileError, parseYaml } from "../configuration/read-file.js
 import { type EdgeFile, edgeSchema } from "./schema.js";
 import { Signer } from "./signer.js";
 
-/** The demands of the routes for which a proxy gives one name, and what their services are told. */
+/** A named rule: the session that its routes require, and the data that their services receive. */
 export interface EdgeRule {
   readonly tenantId: string;
   readonly demands: Rule;
@@ -17,26 +17,26 @@ export interface EdgeRule {
   readonly isOptional: boolean;
   readonly checksCsrf: boolean;
   readonly attributes: readonly string[];
-  /** The `aud` of its assertions; undefined where it has none. */
+  /** The `aud` claim of the rule's assertions, or undefined if the rule signs none. */
   readonly audience: string | undefined;
 }
 
-/** The settings of one file. */
+/** The settings from one version of the edge's YAML file. */
 export interface EdgeSettings {
   readonly rules: ReadonlyMap<string, EdgeRule>;
   readonly gateOptions: GateOptions<EdgeRule>;
   readonly signer: Signer | undefined;
-  /** The options of the client, which is made once. */
+  /** The options of the SDK client, which is created once and not on a reload. */
   readonly client: { readonly tenantIds: readonly string[]; readonly cacheEntriesMax?: number };
 }
 
-/** Returns the path of a file that the settings name, just before it is read. */
+/** Resolves a path from the settings. It is called just before that file is read. */
 type Locate = (named: string) => string;
 
-/** Far more than a key or a secret takes. */
+/** The maximum size of a key or secret file, with a wide margin. */
 const SECRET_BYTES_MAX = 4_096;
 
-/** The number of secrets that the SDK takes, and the least length of each. */
+/** The maximum number of secrets that the SDK accepts, and the minimum length of each. */
 interface SecretBounds {
   readonly countMax: number;
   readonly bytesMin: number;
@@ -45,7 +45,9 @@ interface SecretBounds {
 const CSRF_SECRETS: SecretBounds = { countMax: 4, bytesMin: 32 };
 const EXPRESS_SECRETS: SecretBounds = { countMax: 16, bytesMin: 1 };
 
-/** Reads a file's text, and the files that it names. Throws `ConfigurationFileError`. */
+/**
+ * Parses the edge's YAML and reads the files that it refers to. Throws a `ConfigurationFileError`.
+ */
 export function readSettings(text: string, locate: Locate): EdgeSettings {
   const file = parseYaml(text, edgeSchema);
   const { assertions, cache_entries_max: cacheEntriesMax } = file;
@@ -123,7 +125,9 @@ function toGateOptions(
   };
 }
 
-/** Reads files. An error shows no path: what stands there by mistake may be the secret itself. */
+/**
+ * Reads secret files. Errors omit the path, because the secret itself may have been pasted there.
+ */
 function readFiles(locate: Locate, key: string, paths: readonly string[]): Buffer[] {
   return paths.map((path, index) => {
     try {
@@ -138,9 +142,10 @@ function readFiles(locate: Locate, key: string, paths: readonly string[]): Buffe
 }
 
 /**
- * Reads the secrets of files. One line of text is decoded; anything else, such as random bytes, is
- * taken as UTF-8. The two readings differ for UTF-16. Earlier versions signed with the second, so it
- * is still accepted if the list has room for it.
+ * Converts secret files to strings. A file with one line of text is decoded by its detected
+ * encoding, and any other file, such as random bytes, is read as UTF-8. For UTF-16 files the two
+ * results differ. Earlier versions signed with the UTF-8 reading, so it is also accepted if the
+ * list has capacity.
  */
 function secretsOf(files: readonly Buffer[], { countMax, bytesMin }: SecretBounds): string[] {
   const asUtf8 = files.map((bytes) => bytes.toString("utf8").trim());

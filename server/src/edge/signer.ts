@@ -6,9 +6,9 @@ import { calculateJwkThumbprint, exportJWK, type JWK, SignJWT } from "jose";
 
 import type { Identity } from "./identity.js";
 
-/** The statement to sign. Instants are ms since the Unix epoch. */
+/** The content of an assertion. Times are in ms since the Unix epoch. */
 interface Statement {
-  /** The name of the rule, which decides about audience and attributes. */
+  /** The name of the rule, which determines the audience and the attributes. */
   readonly rule: string;
   readonly audience: string;
   readonly identity: Identity;
@@ -16,14 +16,14 @@ interface Statement {
   readonly expiresAtMs: number;
 }
 
-/** The difference within which two expiries are those of one lease, in ms. */
+/** Two expiry times that differ by less than this many ms count as the same lease. */
 const SAME_LEASE_MS = 20;
 
-/** Signs assertions with the first of its keys, and publishes all. */
+/** Signs assertions with the first key, and publishes the public keys of all of them. */
 export class Signer {
   readonly #issuer: string;
   readonly #key: KeyObject;
-  /** A session is signed once for a rule and a lease. That is forgotten with its entry in the cache. */
+  /** Caches one assertion per session, rule and lease, until the session leaves the SDK's cache. */
   readonly #signed = new WeakMap<
     Session,
     Map<string, { expiresAtMs: number; jwt: Promise<string> }>
@@ -33,7 +33,7 @@ export class Signer {
 
   constructor(issuer: string, keys: readonly KeyObject[]) {
     const [first] = keys;
-    // A verifier that finds two keys of one name takes neither.
+    // A verifier that finds two keys with the same `kid` uses neither.
     if (
       first === undefined ||
       keys.some((key, at) => keys.findIndex((other) => other.equals(key)) < at)

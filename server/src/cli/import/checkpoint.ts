@@ -20,7 +20,9 @@ const PROGRESS = z.object({
   zoneless: z.array(z.string()).default([]),
 });
 
-/** The place of an import: the keys that it looked at, its sessions by outcome, the refused by reason. */
+/**
+ * The progress of an import: SCAN cursors, keys scanned, and counts by outcome and refusal reason.
+ */
 export type Progress = z.infer<typeof PROGRESS>;
 
 /** A checkpoint that cannot be used. */
@@ -29,8 +31,9 @@ export class CheckpointError extends Error {
 }
 
 /**
- * The file that saves a stopped import from reading everything again. It holds no key and no secret,
- * and may be lost: the authority alone sees to it that nothing is imported twice.
+ * A file that lets an interrupted import resume without rescanning the source. It contains no Redis
+ * key or secret. Losing it is safe, because the authority ensures that no session is imported
+ * twice.
  */
 export class Checkpoint {
   readonly #path: string;
@@ -42,7 +45,10 @@ export class Checkpoint {
     this.#job = hash("sha256", JSON.stringify(job));
   }
 
-  /** Reads the progress; undefined where there is no file. Throws `CheckpointError` for any other file. */
+  /**
+   * Returns the saved progress, or undefined if the file does not exist. Throws a `CheckpointError`
+   * if it is not a checkpoint for the same options.
+   */
   read(): Progress | undefined {
     if (!existsSync(this.#path)) return undefined;
     try {
@@ -56,7 +62,7 @@ export class Checkpoint {
     }
   }
 
-  /** Replaces the file as a whole. Throws `CheckpointError`. */
+  /** Replaces the file atomically. Throws a `CheckpointError` if it cannot be written. */
   write(progress: Progress): void {
     try {
       writeFileSync(`${this.#path}.new`, JSON.stringify({ job: this.#job, progress }));

@@ -8,18 +8,24 @@ import { DecodeError, UnreadableError } from "./unreadable.js";
 
 const JAVA_BOXES = /^java\.lang\.(?:Long|Integer|Short|Boolean|Double)$/;
 
-/** Stands for bytes that are not UTF-8. Its first half is unpaired, whatever surrounds it. */
+/**
+ * Replaces bytes that are not UTF-8. Its first surrogate is unpaired in any context, so the string
+ * is later detected as invalid.
+ */
 const INVALID_BYTES = "\ud800\ud800";
 const UNPAIRED_SURROGATE = /\p{Cs}/u;
 
-/** The characters of a value that is copied as JSON. Java references can repeat a string endlessly. */
+/**
+ * The maximum length of a value that is copied as JSON. Java references can repeat a string many
+ * times.
+ */
 const COPY_LENGTH_MAX = 49_152;
 
-/** Seconds since 1970 that are too few for `parseInstant`, such as the 0 of an ended session. */
+/** Matches Unix times that are too small for `parseInstant`, such as the 0 of an ended session. */
 const EARLY_SECONDS = /^\d{1,8}(?:\.\d+)?$/;
 const SCIENTIFIC = /^\d(?:\.\d+)?e\+?\d+$/i;
 
-/** Where a path leads. */
+/** The result of following a path through a record. */
 interface Location {
   /** The value at the end of the path, or the last value on the way if a name is missing. */
   readonly value: unknown;
@@ -28,9 +34,10 @@ interface Location {
 }
 
 /**
- * The values of a foreign session, by paths such as `passport.user`. Every method can throw an
- * `UnreadableError`. A field of a hash is decoded on first use, so an unreadable field matters only
- * if it is needed. It is plain text, unless `isSerialized` is set or a path leads into it.
+ * Reads the values of a source session by paths such as `passport.user`. Every method can throw an
+ * `UnreadableError`. A hash field is decoded on first use, so an unreadable field matters only if
+ * it is needed. It is read as plain text, unless `isSerialized` is set or a path continues inside
+ * it.
  */
 export class Fields {
   readonly #record: ForeignRecord["value"];
@@ -133,7 +140,7 @@ export class Fields {
         if (!(error instanceof UnreadableError)) throw error;
       }
     }
-    // A set also visits the values that are added meanwhile, and each only once.
+    // Iterating a Set also visits values that are added during the loop, each only once.
     for (const value of pending) {
       if (typeof value !== "object" || value === null) continue;
       for (const name of value instanceof JavaObject ? value.fields.keys() : Object.keys(value)) {

@@ -13,20 +13,23 @@ import { primariesOf, type ScriptClient } from "../../store/redis/link/scripts.j
 import { type ForeignKeys, type ReadRecords, RecordReader } from "./record-reader.js";
 
 /**
- * The place of a walk: a cursor for each node that it has begun, "0" where it is done. A node is
- * named by its run, because a cursor means nothing after a restart or to a replica.
+ * The SCAN cursor of each node whose scan has started, or "0" if it has finished. Nodes are
+ * identified by `run_id`, because a cursor is invalid after a restart or on a Redis replica.
  */
 type Cursors = Readonly<Record<string, string>>;
 
-/** A step of a walk. */
+/** One page of a scan of the source Redis. */
 export interface ForeignPage extends ReadRecords {
-  /** The keys that it looked at, sessions or not. */
+  /** The number of keys scanned, whether or not they are sessions. */
   readonly keys: number;
   /** Where to resume after this page. Undefined if more records of the same SCAN step follow. */
   readonly cursors: Cursors | undefined;
 }
 
-/** A failure of the other Redis. It has the first word of the driver's error, which may name a key. */
+/**
+ * An error from the source Redis. It includes only the first word of the driver's message, because
+ * the rest may contain a key, which is a credential.
+ */
 export class ForeignRedisError extends Error {
   override readonly name = "ForeignRedisError";
 
@@ -43,12 +46,15 @@ export class ForeignRedisError extends Error {
   }
 }
 
-/** The keys that a step asks for: few, as that Redis serves users, and what was read grows old. */
+/**
+ * The COUNT of each SCAN. It is small, because the source Redis is serving users and records become
+ * stale while they wait to be imported.
+ */
 const PAGE_KEYS = 120;
 
 const COMMAND_TIMEOUT_MS = 10_000;
 
-/** The Redis of another session store. It is only read. Every failure is a `ForeignRedisError`. */
+/** A read-only client for the source Redis. Every failure is a `ForeignRedisError`. */
 export class ForeignRedis {
   readonly #client: ScriptClient;
   #connectionError: unknown;
@@ -64,11 +70,11 @@ export class ForeignRedis {
     });
   }
 
-  /** Connects, and returns the number of all keys. */
+  /** Connects, and returns the total number of keys. */
   async open(): Promise<number> {
     try {
       const signal = AbortSignal.timeout(CONNECT_TIMEOUT_MS + COMMAND_TIMEOUT_MS);
-      // The driver looks for Sentinels for ever.
+      // The timeout is needed because the driver retries Sentinels indefinitely.
       await Promise.all([once(this.#client, "ready", { signal }), this.#client.connect()]);
       let keys = 0;
       for (const node of primariesOf(this.#client)) {
@@ -81,7 +87,7 @@ export class ForeignRedis {
     }
   }
 
-  /** Walks over the sessions. One that is there from the first step to the last comes at least once. */
+  /** Scans all sessions. A session that exists throughout the scan is returned at least once. */
   async *walk(wanted: ForeignKeys, from: Cursors): AsyncGenerator<ForeignPage> {
     let cursors = from;
     try {
@@ -106,7 +112,7 @@ async function* walkNode(
   let cursors = from;
   const reader = new RecordReader(node, wanted);
   try {
-    // Asked at each step: the driver may have connected to another one meanwhile.
+    // Read the `run_id` at each step, because the driver may have reconnected to another server.
     for (let run = await runOf(node); cursors[run] !== "0"; run = await runOf(node)) {
       // After a failover, the reader may still be connected to the former primary.
       if (cursors[run] === undefined) reader.close();

@@ -3,18 +3,18 @@ import type { ForeignKeys } from "./record-reader.js";
 import { type Login, type LoginRules, springLogin } from "./spring-login.js";
 import { UnreadableError } from "./unreadable.js";
 
-/** The end of a foreign session if nobody uses it, and the time that each use gives it. */
+/** When a source session expires without further activity, and its idle timeout. */
 interface Expiry {
   readonly atMs: number | undefined;
   readonly slidingMs?: number;
 }
 
-/** The way in which one kind of store keeps its sessions. */
+/** Describes how one kind of session store saves its sessions. */
 export interface Format extends ForeignKeys {
   /** True if each field of a hash is JSON or a serialized Java object. */
   readonly isSerialized?: boolean;
   login(fields: Fields, rules: LoginRules): Login;
-  /** Reads the expiry, where the key's TTL is not all of it. */
+  /** Reads the expiry, for formats in which the key's TTL alone does not determine it. */
   expiry?(fields: Fields, ttlEndsAtMs: number | undefined): Expiry;
 }
 
@@ -51,7 +51,7 @@ function userIdLogin(fields: Fields, { map }: LoginRules): Login {
   throw new UnreadableError("user_id and userId differ; choose one with --map subject=<path>");
 }
 
-/** What Redis clients write into a hash for a missing value. */
+/** The strings that Redis clients write into a hash for a missing value. */
 const STRINGIFIED_NOTHING = /^(?:null|undefined|None|nil|<nil>|false|False|NaN|\[object Object\])$/;
 
 function hashLogin(fields: Fields, rules: LoginRules): Login {
@@ -65,8 +65,9 @@ const SPRING_EXPIRED =
   "sessionAttr:org.springframework.session.security.SpringSessionBackedSessionInformation.EXPIRED";
 
 /**
- * Reads when a session of Spring ends. Its indexed repository keeps the key for five minutes more,
- * also after a logout, which sets the interval to 0. A negative interval never ends.
+ * Reads the expiry of a Spring session. Spring's indexed repository keeps the key for five more
+ * minutes, even after a logout, which sets the interval to 0. A negative interval means no idle
+ * timeout.
  */
 function springExpiry(fields: Fields, ttlEndsAtMs: number | undefined): Expiry {
   // A request that races with a logout writes back part of the hash, which Spring then rejects.

@@ -8,18 +8,24 @@ import type { ForeignPage } from "./foreign-redis.js";
 import { type Mapping, mapRecord } from "./mapping.js";
 import { UnreadableError } from "./unreadable.js";
 
-/** The sessions that `coatcheck import` sends in one call: as many as ImportSessions takes. */
+/** The maximum number of sessions in one ImportSessions call. */
 const BATCH_ITEMS_MAX = 64;
 
-/** The bytes of these: well below the largest request, and far above the largest session. */
+/** The maximum size of a batch, well below the request limit and far above the largest session. */
 const BATCH_BYTES_MAX = 49_152;
 
-/** The attempts in a row, a second apart, in which an import gets nothing in: several windows of a rate. */
+/**
+ * The number of consecutive attempts without progress, a second apart, before the import stops.
+ * They span several rate-limit windows.
+ */
 const FRUITLESS_ATTEMPTS_MAX = 60;
 
 const RETRY_MS = 1000;
 
-/** The distinct reasons in a report. A reason can name a class, so the source could supply many. */
+/**
+ * The maximum number of distinct refusal reasons in a report. A reason can include a class name, so
+ * the source could produce many.
+ */
 const REASONS_MAX = 100;
 
 const PASSING: ReadonlySet<number> = new Set([status.UNAVAILABLE, status.RESOURCE_EXHAUSTED]);
@@ -29,21 +35,21 @@ const OUTCOMES = new Map<number, string>(
   Object.entries(ImportOutcome).map(([name, outcome]) => [outcome, name.toLowerCase()]),
 );
 
-/** An authority that takes no more sessions. */
+/** The authority returned an error that stops the import. */
 export class ImportStoppedError extends Error {
   override readonly name = "ImportStoppedError";
 }
 
-/** The parts of an import. */
+/** The options of an `Importer`. */
 interface ImporterOptions {
   readonly mapping: Mapping;
-  /** Sessions in a second. */
+  /** The maximum number of sessions per second. */
   readonly rate: number;
   /** Calls ImportSessions. */
   readonly send: (items: ForeignSession[]) => Promise<readonly ImportResult[]>;
 }
 
-/** Brings pages of foreign sessions to the authority, at a rate, and counts what came of them. */
+/** Sends source sessions to the authority at a limited rate, and counts the outcomes. */
 export class Importer {
   readonly progress: Progress;
   readonly #options: ImporterOptions;
@@ -64,7 +70,7 @@ export class Importer {
 
   /**
    * Imports a page, and yields after each request, so that the caller can stop. Throws an
-   * `ImportStoppedError`, or as `send` does.
+   * `ImportStoppedError`, or any error from `send`.
    */
   async *take(page: ForeignPage): AsyncGenerator<void> {
     for (const reason of page.refusals ?? []) this.#refuse(reason);
@@ -102,7 +108,8 @@ export class Importer {
         if (size <= BATCH_BYTES_MAX) return [{ item, size }];
         this.#refuse(`the mapped fields and attributes exceed ${BATCH_BYTES_MAX} bytes`);
       } catch (error) {
-        // Users write these values, and none may stop the import. Other messages may quote them.
+        // End users control these values, so a bad one must not stop the import. Only the message
+        // of an `UnreadableError` is reported, because other errors may quote the value.
         this.#refuse(
           error instanceof UnreadableError
             ? error.message

@@ -7,7 +7,7 @@ import type { ForeignRecord } from "./record-reader.js";
 import type { LoginRules } from "./spring-login.js";
 import { UnreadableError } from "./unreadable.js";
 
-/** The facts of a session that can be taken from a foreign one. */
+/** The session fields that `--map` can set. */
 export const FACTS = [
   "subject",
   "actor",
@@ -21,14 +21,14 @@ export const FACTS = [
 
 type Fact = (typeof FACTS)[number];
 
-/** The way from a foreign session to one of ours, as the command line gives it. */
+/** The command-line options that say how to convert a source session to a Coatcheck session. */
 export interface Mapping extends LoginRules {
   readonly format: keyof typeof FORMATS;
-  /** Paths, by the fact that they lead to. */
+  /** The source path of each mapped session field. */
   readonly map?: Readonly<Partial<Record<Fact, string>>>;
-  /** Paths, by the name of the attribute. Nothing else is copied. */
+  /** The source path of each attribute. No other values are copied. */
   readonly attribute?: Readonly<Record<string, string>>;
-  /** The TTL that the old store gives a session at each use, in ms. Undefined: the TTL is its end. */
+  /** The source store's idle timeout, in ms. If undefined, the key's TTL is the absolute expiry. */
   readonly sliding?: number;
   /** A session that has a value at any of these paths is left out. */
   readonly unless?: string | readonly string[];
@@ -38,14 +38,15 @@ export interface Mapping extends LoginRules {
   readonly origin: string;
 }
 
-/** Opens a record in the format of a mapping. */
+/** Returns a reader for a record's fields, in the mapping's format. */
 export function fieldsOf(record: ForeignRecord, mapping: Mapping): Fields {
   const format: Format = FORMATS[mapping.format];
   return new Fields(record, format.isSerialized === true);
 }
 
 /**
- * Makes the item of an import, or says why the record is left out. Throws `UnreadableError`.
+ * Converts a record to an ImportSessions item, or returns the reason for skipping it. Throws an
+ * `UnreadableError` if the record is refused.
  *
  * @param onZoneless called with the path of each date that has no time zone.
  */
@@ -67,7 +68,8 @@ export function mapRecord(
     if (map[fact] === undefined) return undefined;
     const parsed = fields.instant(map[fact]);
     if (parsed?.hasZone === false) onZoneless?.(map[fact]);
-    // An unknown time of login satisfies no requirement, but an unknown end would extend a session.
+    // A missing login time is safe, because it satisfies no requirement. A missing expiry would
+    // extend the session.
     if (parsed !== undefined || fact !== "not_after") return parsed?.atMs;
     throw new UnreadableError(
       `${map[fact]} has no value, so the session's expiry (not_after) is unknown`,
@@ -105,7 +107,10 @@ export function mapRecord(
   });
 }
 
-/** A plain value on a marker's path may hold it in another form, such as JSON within a string. */
+/**
+ * Refuses a record if a `--unless` or actor path runs into a scalar value, which could hide the
+ * marker in another encoding, such as JSON inside a string.
+ */
 function refuseHiddenMarker(fields: Fields, path: string): void {
   const { value = "", missing } = fields.locate(path);
   if (missing === undefined || typeof value === "object" || value === "" || value === false) return;

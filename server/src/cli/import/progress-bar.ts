@@ -1,6 +1,9 @@
 const WIDTH = 30;
 
-/** Shows on standard error how many keys were looked at: in place on a terminal, else a line for each tenth. */
+/**
+ * Shows the number of scanned keys on standard error. It updates one line on a terminal, and
+ * otherwise prints a line for every 10 %.
+ */
 export class ProgressBar {
   readonly #total: number;
   #tenths = 0;
@@ -10,7 +13,7 @@ export class ProgressBar {
   }
 
   show(keys: number): void {
-    // Keys come and go during the walk.
+    // The count can exceed the total, because keys are added and removed during the scan.
     const share = keys >= this.#total ? 1 : keys / this.#total;
     const bar = "#".repeat(Math.floor(share * WIDTH)).padEnd(WIDTH, ".");
     const line = `[${bar}] ${Math.floor(share * 100)} %, ${keys} of ${this.#total} keys scanned`;

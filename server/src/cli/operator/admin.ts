@@ -206,7 +206,7 @@ async function printWatchers({ connection, print }: Operator): Promise<void> {
   );
 }
 
-/** Orders watchers by their trouble: the furthest behind first, then the longest silent. */
+/** Sorts watchers by lag, largest first, and then by the time since their last Sync. */
 function byLag(a: Watcher, b: Watcher): number {
   const lag = Number(b.lagEvents) - Number(a.lagEvents);
   return lag === 0 ? (durationMs(b.lastSyncAge) ?? 0) - (durationMs(a.lastSyncAge) ?? 0) : lag;

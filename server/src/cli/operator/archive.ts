@@ -10,7 +10,7 @@ import { CommandError, EXIT } from "./exit.js";
 import { paragraphs } from "./help.js";
 import { standardInputLines } from "./input.js";
 
-/** Adds `archive decrypt`. It needs the keys, and neither an authority nor Redis. */
+/** Adds `archive decrypt`, which needs the encryption keys but no authority or Redis. */
 export function addArchiveCommands(program: Command): void {
   program
     .command("archive")

@@ -13,7 +13,7 @@ import { echoInstant, INSTANT_HELP, parseMoment } from "./moment.js";
 import type { Operator, Runner } from "./operator.js";
 import { enumName, instantText, revisionText, type Row } from "./print.js";
 
-/** An instant, or how long ago: the authority counts that by the clock of its entries. */
+/** An absolute time, or a maximum age that the authority measures on the store's clock. */
 type Since = Pick<ListAuditEventsRequest, "since" | "maxAge">;
 
 interface AuditOptions {
@@ -24,10 +24,10 @@ interface AuditOptions {
   readonly limit: number;
 }
 
-/** Entries that one call asks for: the server gives no more. */
+/** The largest page that the authority returns. */
 const PAGE_SIZE_MAX = 500;
 
-/** Adds `audit`: the audit trail, newest first. */
+/** Adds `audit`, which prints the audit trail, newest first. */
 export function addAuditCommand(program: Command, run: Runner): void {
   program
     .command("audit")
@@ -69,7 +69,7 @@ async function printEvents({ connection, print }: Operator, options: AuditOption
   print.list(columnsOf(options), rows);
 }
 
-/** The columns that differ: a fact that was asked for is the same in every row, and takes room. */
+/** Omits the columns that a filter fixes, because they would be the same in every row. */
 function columnsOf({ tenant, subject, session }: AuditOptions): readonly string[] {
   return [
     "at",
@@ -115,7 +115,7 @@ function parseSince(text: string): Since {
   return { since: millisToTimestamp(moment.atMs), maxAge: undefined };
 }
 
-/** Reads how many rows to print. */
+/** Parses an option whose value is a count from 1 to 100,000. */
 export function parseCount(text: string): number {
   const count = Number(text);
   if (!Number.isInteger(count) || count < 1 || count > 100_000) {

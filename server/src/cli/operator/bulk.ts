@@ -1,13 +1,13 @@
 import { CommandError, EXIT } from "./exit.js";
 import { untilStopped } from "./long-running.js";
 
-/** A change that takes many requests. */
+/** An operation that takes many requests. */
 interface BulkWork {
   /** Makes the next request. Resolves with true while more remain. */
   step(): Promise<boolean>;
   /** Prints the totals of the requests that succeeded. */
   report(): void;
-  /** Says how to finish work that stopped early. */
+  /** Returns instructions for finishing an operation that stopped early. */
   howToFinish(): string;
 }
 

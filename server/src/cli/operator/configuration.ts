@@ -9,7 +9,7 @@ import { noticesOf, warningsOf } from "../../configuration/warnings.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
 
-/** Adds `config check`: what an authority would say of a configuration file, before it reads it. */
+/** Adds `config check`, which validates a configuration file without starting an authority. */
 export function addConfigurationCommands(program: Command, printer: () => Printer): void {
   program
     .command("config")
@@ -41,7 +41,7 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
     });
 }
 
-/** Reads a configuration file as an authority does, or ends the command with what is wrong. */
+/** Reads a configuration file as the authority does. Throws a `CommandError` if it is invalid. */
 export function readOrRefuse(path: string): ConfigurationFile {
   return readWithText(path).file;
 }

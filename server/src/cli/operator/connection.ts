@@ -35,7 +35,7 @@ import { COMMAND_DEADLINE_MS } from "./deadlines.js";
 import { CommandError, EXIT, exitCodeOf } from "./exit.js";
 import { readInput } from "./input.js";
 
-/** The authority's address and the certificates for it. Paths and names only: a secret is never an argument. */
+/** The authority's address and the paths of the TLS files. No secret is a command argument. */
 export interface ConnectionOptions {
   readonly target: string;
   readonly tls?: boolean;
@@ -45,7 +45,7 @@ export interface ConnectionOptions {
   readonly plaintext?: boolean;
 }
 
-/** The certificates for TLS, each PEM, or `plaintext`. The SDK takes them as they are. */
+/** The PEM data for TLS, or `plaintext`, in the format of the SDK's `credentials` option. */
 type Security =
   | "plaintext"
   | {
@@ -54,7 +54,7 @@ type Security =
       readonly certificateChain?: Buffer;
     };
 
-/** The services of one authority, for one command. */
+/** The gRPC clients that one command uses to call the authority. */
 export interface Connection {
   readonly sessions: SessionServiceClient;
   readonly revocations: RevocationServiceClient;
@@ -66,7 +66,7 @@ export interface Connection {
   close(): void;
 }
 
-/** A method of a generated client, in its longest form. */
+/** A unary method of a generated client, in the overload with metadata and call options. */
 type UnaryMethod<Request, Response> = (
   ...call: [
     request: Request,
@@ -77,8 +77,8 @@ type UnaryMethod<Request, Response> = (
 ) => ClientUnaryCall;
 
 /**
- * Reconnects sooner than the library's two minutes: somebody looks at the screen. A proxy of the
- * environment is for the way out, and gets no service key.
+ * Reconnects within a second instead of grpc-js's two minutes, because an operator is waiting. HTTP
+ * proxy variables are ignored, so that the service key never goes to an outbound proxy.
  */
 const CHANNEL = {
   "grpc.enable_http_proxy": 0,
@@ -86,7 +86,7 @@ const CHANNEL = {
   "grpc.max_reconnect_backoff_ms": 1000,
 };
 
-/** Makes the clients. Nothing connects before the first call. */
+/** Creates the gRPC clients, which connect on their first call. */
 export function connect(options: ConnectionOptions): Connection {
   const channel = channelCredentials(options);
   const metadata = callerMetadata();
@@ -107,8 +107,9 @@ export function connect(options: ConnectionOptions): Connection {
 }
 
 /**
- * Makes a generated client's class again, on the server's grpc-js. In a project that has another
- * version the contract uses that one, which refuses our credentials and metadata.
+ * Rebuilds a generated client class with the server's copy of grpc-js. In a project that has
+ * another grpc-js version, the generated class uses that copy, which rejects our credentials and
+ * metadata.
  */
 function onOwnGrpc<Class extends { service: ServiceDefinition; serviceName: string }>(
   generated: Class,
@@ -117,8 +118,8 @@ function onOwnGrpc<Class extends { service: ServiceDefinition; serviceName: stri
 }
 
 /**
- * Calls one method; a failure becomes the end of the command, with its sentence. A call that the
- * authority has no room for now is made again when it says, within the same time.
+ * Calls a unary method, and throws a `CommandError` if it fails. A RESOURCE_EXHAUSTED error that
+ * carries a retry delay is retried after that delay, within the original deadline.
  */
 export async function call<Request, Response>(
   { metadata, target }: Pick<Connection, "metadata" | "target">,
@@ -146,7 +147,7 @@ interface Answer<Response> {
   readonly response: Response;
 }
 
-/** Ends the command with the status, the reason and the sentence of a failed call. */
+/** Converts a failed call to a `CommandError` with its gRPC status, reason and message. */
 export function toCommandError(error: ServiceError, target: string): CommandError {
   const failure = connectionFailureOf(error.details);
   const reason = failure ?? reasonOf(error);
@@ -178,7 +179,7 @@ function retryAfterMs(error: ServiceError): number | undefined {
   return delay && ceilMillis(delay);
 }
 
-/** Finds one of the details that come with a failed call. */
+/** Returns the error detail of the given protobuf type from a failed call's trailers. */
 function detailOf(error: ServiceError, type: string): Buffer | undefined {
   const [trailer] = error.metadata.get("grpc-status-details-bin");
   if (!Buffer.isBuffer(trailer)) {
@@ -187,7 +188,10 @@ function detailOf(error: ServiceError, type: string): Buffer | undefined {
   return Status.decode(trailer).details.find(({ typeUrl }) => typeUrl.endsWith(`/${type}`))?.value;
 }
 
-/** Reads the certificates that the options name. Ends the command where they cannot be used. */
+/**
+ * Reads the TLS files. Throws a `CommandError` if a file is unusable, or if the options would
+ * connect to a non-loopback address without TLS and without `--plaintext`.
+ */
 export function readSecurity(options: ConnectionOptions): Security {
   const { ca, cert, key } = options;
   if ((cert === undefined) !== (key === undefined)) {
@@ -209,7 +213,7 @@ export function readSecurity(options: ConnectionOptions): Security {
   return "plaintext";
 }
 
-/** The hosts of a gRPC name: `ipv4:` and `ipv6:` list several. */
+/** Returns the hosts of a gRPC target. An `ipv4:` or `ipv6:` target can list several. */
 function hostsOf(target: string): readonly string[] {
   const addresses = target.replace(/^(?:dns:\/*|ipv[46]:)/, "").split(",");
   return addresses.map((address) => /^\[?([^\]]*?)\]?(?::\d+)?$/.exec(address)?.[1] ?? address);

@@ -1,5 +1,5 @@
-/** The time that a call of the operator's command may take, in ms: one may ask sixteen partitions. */
+/** The deadline of each call that a command makes, in ms. One call may query all 16 partitions. */
 export const COMMAND_DEADLINE_MS = 10_000;
 
-/** The time that a health check may take, in ms. */
+/** The deadline of a health check, in ms. */
 export const HEALTH_DEADLINE_MS = 2_000;

@@ -16,7 +16,7 @@ import { CommandError, EXIT } from "./exit.js";
 import { variableList } from "./help.js";
 import type { Printer } from "./print.js";
 
-/** Adds `doctor`: it asks Redis, not the authority, if it can be trusted with sessions. */
+/** Adds `doctor`, which connects directly to Redis and checks that it stores sessions safely. */
 export function addDoctorCommand(program: Command, printer: () => Printer): void {
   program
     .command("doctor")

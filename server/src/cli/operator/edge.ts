@@ -16,7 +16,7 @@ interface EdgeFlags {
   readonly check?: boolean;
 }
 
-/** Adds `edge`: the process that a proxy asks, for services in any language. */
+/** Adds `edge`, which runs the process that checks sessions for a reverse proxy. */
 export function addEdgeCommand(program: Command, authority: () => ConnectionOptions): void {
   program
     .command("edge")
@@ -62,7 +62,7 @@ async function run(
     credentials: readSecurity(connection),
     ...(serviceKey !== undefined && { serviceKey }),
   };
-  // They are loaded for this command alone.
+  // These modules are imported lazily, so that other commands do not load them.
   const { ListenError, startEdge } = await import("../../edge/edge.js");
   const { createLog } = await import("../../telemetry/logging.js");
   const log = createLog("info");

@@ -1,15 +1,15 @@
 import { status } from "@grpc/grpc-js";
 
 /**
- * The exit codes of the command. 0: done. 1: it failed, or the answer is no. 2: wrong
- * usage. 3: the authority, or Redis, cannot be reached.
+ * The exit codes: 0 for success, 1 for a failure or a negative result, 2 for a usage error, and 3
+ * if the authority or Redis is unreachable.
  */
 export const EXIT = { ok: 0, failed: 1, usage: 2, unavailable: 3 } as const;
 
 /** One of `EXIT`. */
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
-/** The end of a command, with a sentence for the person who ran it. */
+/** An expected failure. The command prints its message and exits with its code. */
 export class CommandError extends Error {
   override readonly name = "CommandError";
   readonly exitCode: ExitCode;

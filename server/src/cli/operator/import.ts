@@ -44,10 +44,12 @@ interface PageHandlers {
 
 type Paths = Readonly<Record<string, string>>;
 
-/** Sessions in a second: half of what one caller may create for a tenant by default. */
+/** Sessions per second. This is half of a caller's default rate limit for creates in a tenant. */
 const DEFAULT_RATE = 250;
 
-/** Adds `import`: it reads the Redis of another session store, and calls the authority. */
+/**
+ * Adds `import`, which reads another session store's Redis and sends its sessions to the authority.
+ */
 export function addImportCommand(program: Command, run: Runner): void {
   const command = program
     .command("import")
@@ -160,7 +162,7 @@ async function importSessions(operator: Operator, job: Job): Promise<void> {
     for (const { sessionId } of results) onlyHere.delete(sessionId);
     return results;
   }
-  // An import may go on at another rate.
+  // The checkpoint ignores the rate, so that an import can resume at a different rate.
   const checkpoint =
     job.checkpoint === undefined ? undefined : new Checkpoint(job.checkpoint, { ...job, rate: 0 });
   const importer = new Importer({ mapping: job, rate: job.rate, send }, checkpoint?.read());
@@ -182,7 +184,7 @@ async function importSessions(operator: Operator, job: Job): Promise<void> {
       },
       report: () => {
         if (!isComplete) bar.end();
-        // Before the end, only_here would name live sessions that were not compared yet.
+        // In an incomplete run, only_here would list sessions that were not compared yet.
         const compared = isComparing && isComplete;
         report(print, importer.progress, {
           attributes_in_no_session: Object.keys(job.attribute ?? {}).filter(
@@ -247,7 +249,11 @@ function foundIn({ counts }: Progress): number {
   return Object.values(counts).reduce((sum, count) => sum + count, 0);
 }
 
-/** @param onlyHere the result of a comparison, if there was one. */
+/**
+ * Throws a `CommandError` if no session had a subject, any was refused, or the stores differ.
+ *
+ * @param onlyHere the imported sessions without a match in the source; only set for `--compare`.
+ */
 function failUnlessClean(progress: Progress, onlyHere: ReadonlySet<string> | undefined): void {
   const found = foundIn(progress);
   const { refused = 0, missing = 0, anonymous = 0 } = progress.counts;
@@ -272,7 +278,7 @@ function failUnlessClean(progress: Progress, onlyHere: ReadonlySet<string> | und
   }
 }
 
-/** Lists the ids of the live sessions that came from this store. */
+/** Returns the ids of the tenant's active sessions that have this import's origin. */
 async function findImported(
   { connection }: Operator,
   { tenantId, origin }: Job,
@@ -289,7 +295,7 @@ async function findImported(
   do {
     const page = await call(connection, search, { ...request, pageToken });
     for (const { sessionId, replacesSessionId } of page.sessions) {
-      // A login and a recovery keep the origin, under an id that no import names.
+      // A login or recovery keeps the origin but creates a new session id, which no import returns.
       if (replacesSessionId === "") ids.add(sessionId);
     }
     pageToken = page.nextPageToken;

@@ -13,7 +13,7 @@ import type { Operator, Runner } from "./operator.js";
 import { durationMs, instantText } from "./print.js";
 import { causeFields, viewReach, withCause } from "./sessions.js";
 
-/** Durations in ms. */
+/** The options of `incident set`. Durations are in ms. */
 interface IncidentOptions {
   readonly lasts: number;
   readonly maxStaleness?: number;
@@ -65,7 +65,10 @@ export function addIncidentCommands(program: Command, run: Runner): void {
   addRevokeAll(incident, run);
 }
 
-/** Refuses an incident that changes nothing: the authority would, in the words of the contract. */
+/**
+ * Rejects incident mode without any restriction. The authority would reject it too, but its error
+ * names request fields instead of options.
+ */
 function requireMeasure({ maxStaleness, stopCaching, stopCreating }: IncidentOptions): void {
   if (maxStaleness === undefined && stopCaching !== true && stopCreating !== true) {
     throw new CommandError(
@@ -103,7 +106,10 @@ function addRevokeAll(incident: Command, run: Runner): void {
   });
 }
 
-/** Prints the mode that this replica acts on. Another may have heard of it a moment before or after. */
+/**
+ * Prints the incident mode of one authority instance. Other instances may see a change slightly
+ * earlier or later.
+ */
 async function printIncident({ connection, print }: Operator): Promise<void> {
   const getStats = connection.admin.getStats.bind(connection.admin);
   const { incident } = await call(connection, getStats, GetStatsRequest.create());
@@ -136,7 +142,7 @@ async function setIncident(
   });
 }
 
-/** Reads an option that is a duration, in ms. */
+/** Parses an option whose value is a duration, and returns milliseconds. */
 export function durationArgument(text: string): number {
   const millis = parseDuration(text);
   if (Number.isNaN(millis)) {

@@ -9,8 +9,8 @@ export const STDIN = 0;
 const LINE_LENGTH_MAX = 1024 * 1024;
 
 /**
- * Reads a text file. Unlike a server, a command can wait for a pipe, so it accepts one. Errors
- * call the file `name` and do not show the path, which can be a secret in the wrong variable.
+ * Reads a text file or a pipe; unlike the server, a command can afford to block. Errors refer to
+ * the file as `name` and omit the path, because a secret may have been set in place of the path.
  */
 export function readInput(path: string | typeof STDIN, name: string, bytesMax: number): string {
   const bytes = Buffer.allocUnsafe(bytesMax + 1);

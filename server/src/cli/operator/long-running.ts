@@ -10,7 +10,7 @@ import {
 /** Under npm or npx, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
 const SAME_SIGNAL_MS = 1000;
 
-/** Works until SIGINT or SIGTERM. A second signal ends the process. */
+/** Runs `work` with a signal that aborts on SIGINT or SIGTERM. A second signal ends the process. */
 export async function untilStopped<Result>(
   work: (stop: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
@@ -30,7 +30,7 @@ export async function untilStopped<Result>(
   }
 }
 
-/** Reads an option that is a port of loopback, or `host:port`. */
+/** Parses an option whose value is `host:port`, or a port on the loopback address. */
 export function listenArgument(text: string): ListenAddress {
   try {
     return parseMetricsListen("the address", text);

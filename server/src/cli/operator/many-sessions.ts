@@ -28,9 +28,10 @@ import {
 } from "./sessions.js";
 
 /*
- * Commands about sessions that nobody can name one by one. `find` shows them, and `revoke-listed`
- * ends what it has shown and nothing else; `revoke-tenant` ends them at once, however many. Both
- * say a number first, and want it back: whoever mistook the tenant or the list sees it there.
+ * Commands for many sessions at once. `find` searches for sessions, and `revoke-listed` revokes
+ * exactly the ids that it is given. `revoke-tenant` revokes a tenant's sessions in one call. Both
+ * revoking commands make the operator type the number of sessions, which exposes a wrong tenant or
+ * list.
  */
 
 interface FindOptions {
@@ -63,12 +64,12 @@ interface ReencryptOptions {
   readonly resume: string;
 }
 
-/** The pages between two lines that say where to resume: some seconds of work. */
+/** The number of pages between two progress lines, which is a few seconds of work. */
 const PAGES_A_LINE = 200;
 
 const STATES = ["active", "revoked", "expired", "any"];
 
-/** The most sessions that one call returns, or ends. */
+/** The maximum number of sessions that one call returns or revokes. */
 const BATCH_MAX = 256;
 
 const CREATED_BEFORE = [
@@ -157,7 +158,7 @@ function addBulkRevocations(sessions: Command, run: Runner): void {
   });
 }
 
-/** Adds `reencrypt` to the commands of sessions. */
+/** Adds `sessions reencrypt`. */
 export function addReencryptCommand(sessions: Command, run: Runner): void {
   sessions
     .command("reencrypt")
@@ -268,7 +269,7 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
   }
 }
 
-/** The columns that differ: a fact that was asked for is the same in every row. */
+/** Omits the columns that a filter fixes, because they would be the same in every row. */
 function columnsOf({ tenant, client, state }: FindOptions): readonly string[] {
   return [
     "session_id",
@@ -361,7 +362,10 @@ async function revokeListed(
   });
 }
 
-/** Refuses an empty text, as a variable that is not set gives it: it would mean all sessions. */
+/**
+ * Rejects an empty value, such as an unset shell variable, which as a filter would match all
+ * sessions.
+ */
 export function parseName(text: string): string {
   if (text === "") throw new InvalidArgumentError("It must not be empty.");
   return text;

@@ -15,7 +15,7 @@ export const INSTANT_HELP = paragraphs(
 /** The last instant of the year 9999, which is the limit of a protobuf Timestamp. */
 const LATEST_MS = 253_402_300_799_999;
 
-/** Reads the value of an option: an instant, or a time ago. */
+/** Parses an option whose value is an absolute time or a duration before now. */
 export function parseMoment(text: string): { readonly agoMs: number } | { readonly atMs: number } {
   // A bare 0 can mean 1970 as well as now.
   const agoMs = text.trim() === "0" ? NaN : parseDuration(text.replace(/ ago$/i, ""));
@@ -32,7 +32,7 @@ export function parseMoment(text: string): { readonly agoMs: number } | { readon
   }
 }
 
-/** Prints the instant that an option was understood as. */
+/** Prints how a time option was interpreted, so that the operator can check it. */
 export function echoInstant(option: string, atMs: number): void {
   process.stderr.write(`${option} is ${new Date(atMs).toISOString()}\n`);
 }

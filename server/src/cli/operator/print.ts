@@ -3,21 +3,21 @@ import Table from "cli-table3";
 
 import { printable, printableJson } from "../../base/printable.js";
 
-/** One row of output: the same facts for people and for machines. */
+/** One row of output, used for both tables and JSON. */
 export type Row = Readonly<Record<string, Cell>>;
 
-/** One fact of a row. */
+/** One value of a row. */
 type Cell = string | number | boolean | readonly string[] | undefined;
 
 /** Prints the output of a command. */
 export interface Printer {
-  /** A list: a table, or a JSON array. */
+  /** Prints a list as a table or a JSON array. */
   list(columns: readonly string[], rows: readonly Row[]): void;
-  /** One thing: a table of two columns, or a JSON object. */
+  /** Prints a single record as a two-column table or a JSON object. */
   one(row: Row): void;
-  /** A row of a list that has no end: a line, or a line of JSON. */
+  /** Prints one item of a stream as a line of text or a line of JSON. */
   line(row: object, text: string): void;
-  /** A sentence for people; a machine reads the exit code. */
+  /** Prints a remark for the operator. With `--json`, it prints nothing. */
   note(sentence: string): void;
 }
 
@@ -115,7 +115,7 @@ function show(value: Cell, separator = ", "): string {
   return typeof value === "string" ? printable(value).replace(INSTANT, "$1 $2Z") : String(value);
 }
 
-// A table shows whole seconds: the rest would make a row too wide.
+// Tables show times in whole seconds, because milliseconds would make rows too wide.
 const INSTANT = /^(\d{4}-\d\d-\d\d)T(\d\d:\d\d:\d\d)\.\d{3}Z$/;
 
 function render(table: { toString(): string }): string {
@@ -129,20 +129,20 @@ export function enumName(names: Readonly<Record<string, number>>, number: number
   return (found?.[0] ?? String(number)).toLowerCase();
 }
 
-/** An instant as RFC 3339 with milliseconds. */
+/** Formats a timestamp as RFC 3339 with milliseconds. */
 export function instantText(at: Timestamp | undefined): string {
   if (at === undefined) return "";
   return new Date(Number(at.seconds) * 1000 + at.nanos / 1_000_000).toISOString();
 }
 
-/** Milliseconds of a duration. */
+/** Converts a protobuf duration to milliseconds. */
 export function durationMs(duration: Duration | undefined): number | undefined {
   return duration === undefined
     ? undefined
     : Number(duration.seconds) * 1000 + duration.nanos / 1_000_000;
 }
 
-/** A revision as `partition/generation-sequence`. */
+/** Formats a revision as `partition/generation-sequence`. */
 export function revisionText(revision: Revision | undefined): string {
   return revision === undefined
     ? ""

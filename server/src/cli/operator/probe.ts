@@ -7,7 +7,7 @@ import { durationArgument } from "./incident.js";
 import { listenArgument, untilStopped } from "./long-running.js";
 import type { Printer } from "./print.js";
 
-/** Durations in ms. */
+/** The options of `probe`. Durations are in ms. */
 interface ProbeOptions {
   readonly tenant: string;
   readonly subject: string;
@@ -27,13 +27,13 @@ interface ProbeSettings {
   readonly print: Printer;
 }
 
-/** The name of the probe, of its tenant and of its subject. */
+/** The probe's client name, and its default tenant and subject prefix. */
 const PROBE = "coatcheck-probe";
-/** The instances of one probe: each is a process. */
+/** The maximum number of SDK processes in one probe. */
 const INSTANCES_MAX = 32;
 const INTERVAL_MIN_MS = 100;
 
-/** Adds `probe`: the promise, measured. */
+/** Adds `probe`, which measures how long caches keep accepting a revoked session. */
 export function addProbeCommand(program: Command, settings: () => ProbeSettings): void {
   program
     .command("probe")
@@ -88,7 +88,7 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
     tenantId: options.tenant,
     clientName: PROBE,
   }));
-  // The SDK is loaded for this command alone.
+  // The SDK is imported lazily, so that other commands do not load it.
   const { isWrongOption, runProbe } = await import("../probe/run-probe.js");
   const run = {
     ...options,

@@ -24,9 +24,9 @@ import { addSessionCommands } from "./sessions.js";
 import { addWatchCommand } from "./watch.js";
 
 /*
- * The commands of the operator: calls of the contract, typed by hand. Each prints the same
- * facts for people, in tables, and for scripts, with --json; the exit code tells how it
- * ended. A secret is never an argument: everybody on the machine can read those.
+ * The `coatcheck` command line. Most commands call the authority's gRPC API and print the result as
+ * a table, or as JSON with --json. A secret is never an argument, because other users of the
+ * machine can read a command's arguments.
  */
 
 interface GlobalOptions extends Omit<ConnectionOptions, "target"> {
@@ -51,7 +51,7 @@ const EXIT_CODES =
 /** The commands that do not connect to an authority. */
 const LOCAL_COMMANDS = new Set(["serve", "doctor", "config", "archive"]);
 
-/** Runs one command line and returns its exit code. A failure is a sentence on stderr. */
+/** Runs one command line and returns its exit code. Expected errors are printed on stderr. */
 export async function runOperator(args: readonly string[]): Promise<ExitCode> {
   try {
     await createProgram().parseAsync(args, { from: "user" });
@@ -68,7 +68,9 @@ export async function runOperator(args: readonly string[]): Promise<ExitCode> {
   }
 }
 
-/** An error can quote an argument or a server's text, so it gets no token or control character. */
+/**
+ * Removes tokens and control characters, because an error can quote an argument or a server's text.
+ */
 function writeError(text: string): void {
   process.stderr.write(redact(text).split("\n").map(printable).join("\n"));
 }

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { type VariableName, VARIABLES } from "../../configuration/environment/variables.js";
 import { paragraphs, variableList } from "./help.js";
 
-/** Adds `serve`: the authority itself, as `npm start` runs it. It ends the process. */
+/** Adds `serve`, which runs an authority instance as `npm start` does and never returns. */
 export function addServeCommand(program: Command): void {
   program
     .command("serve")

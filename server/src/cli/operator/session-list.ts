@@ -7,11 +7,16 @@ const LIST_BYTES_MAX = 32 * 1024 * 1024;
 /** Checking stops after this many invalid lines. */
 const REPORTED_MAX = 10;
 
-/** A comment, the rule of an SQL client's table, an empty row, or a spreadsheet's `sep=` line. */
+/**
+ * Matches a comment, a table border from an SQL client, an empty row, or a spreadsheet's `sep=`
+ * line.
+ */
 const IGNORED = /^(?:#.*|sep=.|[\s"'+,;=|-]*)$/;
 /** One cell with the quotes and separators that exports put around it, or a line of `--json`. */
 const ONE_CELL = /^(?:\{"session_id":)?[\s"',;=|]*(\w+)[\s"',;|}]*$/;
-/** A column name. A long run of letters and digits is rather a damaged id. */
+/**
+ * Matches a column name, but not a long run of letters and digits, which is probably a damaged id.
+ */
 const HEADER = /^(?!.*[\da-z]{20})[\s"'|]*[\p{L}_][\p{L}\d _.()-]{0,63}["',;|]*$/iu;
 
 /**

@@ -18,7 +18,7 @@ import { CommandError, EXIT } from "./exit.js";
 import type { Runner } from "./operator.js";
 import { durationMs, enumName, instantText, revisionText, type Row } from "./print.js";
 
-/** Options of every command that ends sessions. */
+/** The options of every command that revokes sessions. */
 export interface CauseOptions {
   readonly reason: string;
   readonly note: string;
@@ -32,7 +32,8 @@ interface SubjectOptions extends CauseOptions {
   readonly device?: string;
 }
 
-// All of them are active; the rest of each is in `sessions get` and in --json.
+// Every listed session is active, so the state is omitted. `sessions get` and --json show all
+// fields.
 const COLUMNS = ["session_id", "created_at", "last_seen_at", "client_id", "device"];
 const PAGE_SIZE = 500;
 
@@ -185,7 +186,9 @@ export function withCause(command: Command): Command {
     .option("--request-id <id>", "idempotency key; pass the same id when you retry the command");
 }
 
-/** Accepts an option's choices as the contract and the SDK spell them: `USER_LOGOUT`, `user-logout`. */
+/**
+ * Accepts a choice in its protobuf spelling (`USER_LOGOUT`) or its SDK spelling (`user-logout`).
+ */
 export function inAnySpelling(option: Option): Option {
   const choose = option.parseArg;
   return option.argParser(
@@ -194,7 +197,10 @@ export function inAnySpelling(option: Option): Option {
   );
 }
 
-/** The cause as request fields. A request id of its own lets the gRPC library repeat the call. */
+/**
+ * Converts the options to request fields. A request id is always set, so that a retry by grpc-js is
+ * idempotent.
+ */
 export function causeFields(
   options: CauseOptions,
 ): Pick<
@@ -213,7 +219,10 @@ export function causeFields(
   };
 }
 
-/** Shows how far a revocation has gone. Without a time nothing bounds how long a cache may accept. */
+/**
+ * Returns the output fields for a revocation's propagation. If `effective_within_ms` is missing,
+ * there is no bound on how long a cache may accept the session.
+ */
 export function viewReach({
   achieved,
   effectiveWithin,
@@ -224,7 +233,7 @@ export function viewReach({
   };
 }
 
-/** Shows what is known of a session. */
+/** Returns the output fields for a session. */
 export function viewSession(session: Session): Row {
   const { ended } = session;
   return {

@@ -21,12 +21,12 @@ interface WatchOptions {
   readonly limit?: string;
 }
 
-/** The end of one stream: an error, or enough events. */
+/** Why a stream ended: an error, or `--limit` was reached. */
 type StreamEnd = ServiceError | "enough";
 
 const RECONNECT_MS = 500;
 
-/** The statuses that a repetition does not change. */
+/** The gRPC statuses that a retry cannot fix. */
 const FINAL: ReadonlySet<status> = new Set([
   status.INVALID_ARGUMENT,
   status.FAILED_PRECONDITION,
@@ -35,7 +35,7 @@ const FINAL: ReadonlySet<status> = new Set([
   status.UNIMPLEMENTED,
 ]);
 
-/** Adds `watch`: revocations as they happen. */
+/** Adds `watch`, which prints revocations as they happen. */
 export function addWatchCommand(program: Command, run: Runner): void {
   program
     .command("watch")
@@ -50,10 +50,10 @@ export function addWatchCommand(program: Command, run: Runner): void {
 }
 
 /**
- * Follows the stream from now on. A stream that has opened once is opened again at its
- * position, for as long as that takes: a replica restarts just when somebody watches. A
- * position of other data than the authority's is dropped with a line that says so. A
- * stream that never opened ends the command.
+ * Prints events from now on. Once the stream has opened, it is reopened at its last position after
+ * every retryable failure, so that watching survives a restart of the authority instance. If the
+ * authority rejects that position, the command prints a reset and continues from now. If the stream
+ * never opens, the command fails.
  */
 async function watch(operator: Operator, options: WatchOptions): Promise<void> {
   const limit = options.limit === undefined ? Infinity : Number(options.limit);
@@ -138,7 +138,7 @@ class Feed {
     return this.#state !== "new" && (isPositionRefused || !FINAL.has(code));
   }
 
-  /** Prints that the stream ended: once, however long it takes to open it again. */
+  /** Prints a disconnection once, however many attempts it takes to reconnect. */
   lost(why: string): void {
     if (this.#state === "open") {
       this.#print.line({ kind: "disconnected", why }, `disconnected: ${why}; trying again`);

@@ -1,16 +1,16 @@
-/** The time in which every replica hears of an incident mode, in ms. */
+/** The time within which every authority instance learns of an incident mode change, in ms. */
 const HEARD_WITHIN_MS = 500;
 
 /**
- * The staleness bound L as the authority tells it, which may change at any time. A higher one holds
- * at once. A lower one holds when no lease of the time before can be left: until then a cache may
- * accept for as long as it was granted.
+ * Tracks the staleness bound L, which the authority may change at any time. A higher bound applies
+ * immediately. A lower bound applies only after all leases granted under the old bound have
+ * expired.
  */
 export class GrantedBound {
   #boundMs = 0;
   #lowerSinceMs: number | undefined;
 
-  /** Takes the bound that was told at `nowMs`, and returns the one that holds. */
+  /** Records the bound that the authority granted at `nowMs`, and returns the bound in effect. */
   record(grantedMs: number, nowMs: number): number {
     if (grantedMs < this.#boundMs) {
       this.#lowerSinceMs ??= nowMs;

@@ -12,19 +12,22 @@ import type {
   Sighting,
 } from "./messages.js";
 
-/** Something that could not be found out, and why. */
+/** A step of a round that failed, with the reason. */
 export interface Unknown {
   readonly why: string;
 }
 
-/** The time an instance has to answer beyond what it was asked to wait: it may have to start first. */
+/**
+ * The time that an SDK process has to respond, in addition to any requested wait. It allows for
+ * starting the process.
+ */
 const ANSWER_MS = 60_000;
 
 const ENDED: Unknown = { why: "the probe's SDK process exited" };
 
 /**
- * An instance of the SDK, in a process of its own. The process starts with the first request, and
- * anew with the next one after it has ended or did not answer.
+ * Controls a child process that runs an SDK client. The process starts at the first request, and
+ * restarts at the next request if it has exited or timed out.
  */
 export class InstanceProcess {
   readonly #options: ServiceOptions;
@@ -36,22 +39,22 @@ export class InstanceProcess {
     this.#options = options;
   }
 
-  /** The address that the instance was given. */
+  /** The authority address that this SDK process connects to. */
   get target(): string {
     return this.#options.target;
   }
 
-  /** Has the instance hold a session in memory, and look at it from then on. */
+  /** Makes the SDK process cache a session, and then poll its cache for that session. */
   async hold(token: string): Promise<Held | Unknown> {
     return await this.#ask("hold", { token }, ANSWER_MS);
   }
 
-  /** Asks when memory last accepted the session. It is looked at for so many ms more at most. */
+  /** Returns when the cache last accepted the session, after polling for at most `lookMs` more. */
   async release(lookMs: number): Promise<Sighting | Unknown> {
     return await this.#ask("release", { untilMs: machineNowMs() + lookMs }, lookMs + ANSWER_MS);
   }
 
-  /** Ends the process, also one that stands still. A request on its way gets no answer. */
+  /** Kills the process, even if it is frozen. A pending request gets no response. */
   close(): void {
     this.#isClosed = true;
     this.#end();
@@ -91,7 +94,7 @@ export class InstanceProcess {
   #start(): ChildProcess {
     const child = fork(fileURLToPath(new URL("instance.js", import.meta.url)), [], {
       stdio: ["ignore", "ignore", "inherit", "ipc"],
-      // Certificates are buffers, which JSON has none of.
+      // Certificates are Buffers, which JSON serialization would not preserve.
       serialization: "advanced",
     });
     child.once("exit", () => {

@@ -12,23 +12,23 @@ import type {
 } from "./messages.js";
 
 /*
- * A service that links the SDK, as a process of its own, so that its event loop is its own too. It
- * does what services do: it validates a token. And it writes down when memory last accepted it.
+ * The probe's SDK process. It runs separately so that it has its own event loop, like a real
+ * service. It validates a token, and records when its cache last accepted that token.
  */
 
-/** The time in which memory has to answer by itself. */
+/** The time allowed for getting the session into the cache. */
 const WARM_MS = 10_000;
-/** The pause between two validations that memory did not keep. */
+/** The pause before validating again if the result was not cached. */
 const WARM_PAUSE_MS = 50;
-/** The pause between two looks into memory: the resolution of what is measured. */
+/** The polling interval of the cache, which is the resolution of the measurement. */
 const LOOK_PAUSE_MS = 1;
 
-/** A look is no use of the session. */
+/** Polling must not count as session activity. */
 const LOOK = { touch: false } as const;
 
 class Instance {
   readonly #service: SessionClient;
-  /** The instant at which looking for the present session ends. */
+  /** The time at which polling for the current session stops. */
   #until = { ms: 0 };
   #sighting: Promise<Sighting> = Promise.resolve({ acceptedAtMs: 0, memory: "silent" });
 
@@ -41,7 +41,7 @@ class Instance {
   }
 
   async #hold(token: string): Promise<Held> {
-    // One that was never released belongs to a round that failed.
+    // Stop polling for a previous session, which is left over if its round failed.
     this.#until.ms = 0;
     await this.#warm(token);
     this.#until = { ms: Infinity };
@@ -74,9 +74,9 @@ class Instance {
   }
 
   /**
-   * Looks into memory until it knows that the session has ended. A peek never asks the authority.
-   * The time is taken before the look, because an acceptance counts from when it was asked for:
-   * where this process stood still in between, it is too early and never too late.
+   * Polls the cache until it reports the session as invalid. `peek` never calls the authority. The
+   * time is read before each poll, because the guarantee counts from the start of a validation. A
+   * pause of this process can therefore make the recorded time too early, but never too late.
    */
   async #look(token: string, until: { readonly ms: number }): Promise<Sighting> {
     let acceptedAtMs = 0;
@@ -94,7 +94,8 @@ class Instance {
 }
 
 function main(): void {
-  // The gRPC library warns of an address without a name, which is no concern of an operator.
+  // Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
+  // and an operator cannot fix.
   process.noDeprecation = true;
   let instance: Instance | undefined;
   process.on("message", (message: OpenMessage | CallMessage) => {
@@ -118,7 +119,8 @@ function main(): void {
         throw error;
       });
   });
-  // A terminal sends Ctrl-C to every process of the group: the probe ends this one when it is done.
+  // A terminal sends Ctrl-C to the whole process group. Ignore it, because the parent stops this
+  // process.
   process.on("SIGINT", () => undefined);
   process.once("disconnect", () => {
     process.exit();

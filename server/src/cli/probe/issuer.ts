@@ -9,9 +9,9 @@ import type { Revocation } from "./round.js";
 
 /** The sessions to create. */
 export interface IssuerOptions {
-  /** One for each address. Sessions are created and revoked through them in turn. */
+  /** The client options for each target. Rounds use the targets in rotation. */
   readonly services: readonly ServiceOptions[];
-  /** The beginning of the names of their subjects. */
+  /** The prefix of the test sessions' subjects. */
   readonly subject: string;
   readonly policy: string;
 }
@@ -22,18 +22,22 @@ interface IssuedSession {
   readonly revoke: () => Promise<Revocation | Unknown>;
 }
 
-/** The time that creating and revoking may take, in ms: a slow authority is no absent one. */
+/**
+ * The deadline of create and revoke calls, in ms. It is long, so that a slow authority does not
+ * count as unreachable.
+ */
 export const PROBE_DEADLINE_MS = 5_000;
 
 /**
- * Creates the sessions of a probe and ends them, also those of which it never heard. It holds none
- * in memory. Their subjects are in all partitions of the log in turn, so that each is measured.
+ * Creates and revokes the probe's sessions, including those whose create response was lost. It
+ * never validates them. The subjects rotate through all partitions, so that every partition is
+ * measured.
  */
 export class Issuer {
   readonly #clients: readonly SessionClient[];
   readonly #subjects: readonly string[];
   readonly #policy: string;
-  /** The subjects for whom a call failed that may have created a session, or left one alive. */
+  /** The subjects that may still have an active session because a call failed. */
   readonly #left = new Set<string>();
 
   constructor({ services, subject, policy }: IssuerOptions) {
@@ -75,7 +79,10 @@ export class Issuer {
     await Promise.all(this.#clients.map((client) => client.close()));
   }
 
-  /** Ends what failed calls may have left: a creation whose answer was lost has no id to end it by. */
+  /**
+   * Revokes leftover sessions by subject, because their ids are unknown if a create response was
+   * lost.
+   */
   async #endLeft(client: SessionClient): Promise<void> {
     const subjects = [...this.#left];
     this.#left.clear();
@@ -101,7 +108,7 @@ export class Issuer {
   }
 }
 
-/** Names a subject in each partition. */
+/** Returns one subject for each partition. */
 export function subjectsOf(tenantId: string, prefix: string): readonly string[] {
   const subjects = new Map<number, string>();
   for (let tried = 0; subjects.size < PARTITION_COUNT; tried += 1) {

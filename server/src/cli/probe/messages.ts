@@ -6,38 +6,38 @@ export type ServiceOptions = Pick<
   "target" | "credentials" | "serviceKey" | "clientName"
 > & { readonly tenantId: string };
 
-/** The requests to an instance, each with its answer. */
+/** The requests that an SDK process accepts, with their responses. */
 export interface InstanceCalls {
-  /** Validates a token until memory answers by itself, then goes on looking into memory. */
+  /** Validates a token until it is cached, and then starts polling the cache. */
   readonly hold: {
     readonly ask: { readonly token: string };
     readonly answer: Held;
   };
-  /** Goes on looking until memory knows that the session has ended, at most until then. */
+  /** Keeps polling until the cache reports the session as invalid, or until `untilMs`. */
   readonly release: {
     readonly ask: { readonly untilMs: number };
     readonly answer: Sighting;
   };
 }
 
-/** A session that memory answers for. */
+/** The response to `hold`, sent once the session is cached. */
 export interface Held {
-  /** The staleness bound L as the authority told it to this instance, in ms. */
+  /** The staleness bound L that the authority granted to this SDK client, in ms. */
   readonly boundMs: number;
 }
 
-/** The last acceptance of a token from memory. Instants are the machine's. */
+/** When the cache last accepted a token. Times come from `machineNowMs`. */
 export interface Sighting {
-  /** The instant before the last look that found the token accepted. */
+  /** The time just before the last poll in which the cache accepted the token. */
   readonly acceptedAtMs: number;
   /**
-   * The state of memory at the last look: it knows that the session has ended, it still accepts
-   * the token, or it has no answer and would ask the authority.
+   * The result of the last poll: the session is invalid (`knows`), it is still valid (`accepts`),
+   * or the cache has no usable entry (`silent`).
    */
   readonly memory: "knows" | "accepts" | "silent";
 }
 
-/** A request on its way to an instance. */
+/** A request to an SDK process. */
 export type CallMessage = {
   readonly [Name in keyof InstanceCalls]: {
     readonly id: number;
@@ -46,13 +46,13 @@ export type CallMessage = {
   };
 }[keyof InstanceCalls];
 
-/** The first message to an instance. */
+/** The first message to an SDK process, with the options for its client. */
 export interface OpenMessage {
   readonly name: "open";
   readonly options: ServiceOptions;
 }
 
-/** The answer to the request with the same id, or the reason for which there is none. */
+/** The response to the request with the same id, or the reason why that request failed. */
 export interface AnswerMessage {
   readonly id: number;
   readonly answer?: unknown;

@@ -47,7 +47,9 @@ export const PROBE_INSTRUMENTS = {
   },
 } as const satisfies Readonly<Record<string, Instrument>>;
 
-/** Upper bounds of the buckets in seconds, from 1 ms on and with the default bound among them. */
+/**
+ * The upper bounds of the histogram buckets, in seconds. They include the default staleness bound.
+ */
 const BUCKETS = [
   ...[0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5],
   ...[1, 2, 3, 5, 10, 20, 30, 60],
@@ -66,11 +68,11 @@ export class ProbeMetrics {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    // An alert on the first one that is above the bound needs the 0 before it.
+    // Start each counter at 0, so that an alert on its increase fires for the first exceeded round.
     for (const result of RESULTS) this.#rounds.add(0, { result });
   }
 
-  /** The metrics as they are read. */
+  /** The metrics, for the HTTP server that exposes them. */
   get metrics(): Metrics {
     return this.#exposition;
   }

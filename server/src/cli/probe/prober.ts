@@ -9,26 +9,32 @@ import type { Held } from "./messages.js";
 import { judgeRound, measure, type Measurement, type Revocation, type Round } from "./round.js";
 
 /*
- * Measures the promise in the deployment that it is made for. Each round creates a session, has
- * every instance of the SDK hold it in memory, revokes it, and asks each when its memory last
- * accepted it. Who revokes is none of the instances, so all of them have to hear of it.
+ * Measures the revocation guarantee in a live deployment. Each round creates a session, has every
+ * SDK process cache it, revokes it, and asks each process when its cache last accepted it. A
+ * separate client revokes the session, so every process has to learn of it from the authority.
  */
 
-/** The options of a prober. Instances take the addresses in turn. */
+/** The options of a prober. The SDK processes are assigned to the targets round-robin. */
 export interface ProberOptions extends IssuerOptions {
   readonly instances: number;
   /** The time from the start of a round to that of the next, in ms. */
   readonly intervalMs: number;
-  /** The time after which no round begins, in ms. One that has begun is finished: the bad ones are slow. */
+  /**
+   * The time after which no new round starts, in ms. A running round is finished, because slow
+   * rounds are the ones that exceed the bound.
+   */
   readonly durationMs: number;
-  /** The bound to hold the caches to, in ms; undefined: the one that the authority tells. */
+  /** The staleness bound to check against, in ms. If undefined, the authority's bound is used. */
   readonly maxStalenessMs: number | undefined;
 }
 
-/** The time for which a cache is looked at after a revocation, in bounds: how much too late counts. */
+/**
+ * How long to poll after a revocation, as a multiple of the bound, to measure the size of a
+ * violation.
+ */
 const BOUNDS_LOOKED_AT = 2;
 
-/** Measures one round after the other until it is stopped. Then it ends what it has left behind. */
+/** Yields measured rounds until it is stopped, and then revokes any leftover sessions. */
 export async function* probe(options: ProberOptions, stop: AbortSignal): AsyncGenerator<Round> {
   const prober = new Prober(options);
   function endInstances(): void {
@@ -79,7 +85,7 @@ class Prober {
       return judgeRound([{ target, ...session }], this.#boundMs);
     }
     const held = await Promise.all(this.#instances.map((instance) => instance.hold(session.token)));
-    // Also where nobody holds it: no session outlives its round.
+    // Revoke the session even if no process cached it, so that it does not outlive its round.
     const revocation = await session.revoke();
     const lookMs = this.#learnBound(held);
     const results = this.#instances.map(async (instance, index) => {
@@ -90,7 +96,7 @@ class Prober {
     return judgeRound(await Promise.all(results), this.#boundMs);
   }
 
-  /** Ends the instances, whatever they are doing. */
+  /** Kills the SDK processes, even in the middle of a round. */
   endInstances(): void {
     for (const instance of this.#instances) instance.close();
   }
@@ -100,7 +106,7 @@ class Prober {
     await this.#issuer.close();
   }
 
-  /** Learns the bound from those who were told, and returns for how long to look. */
+  /** Updates the bound from the SDK processes' responses, and returns how long to poll, in ms. */
   #learnBound(held: readonly (Held | Unknown)[]): number {
     const grantedMs = Math.max(0, ...held.map((one) => ("why" in one ? 0 : one.boundMs)));
     if (grantedMs > 0) {
@@ -111,7 +117,7 @@ class Prober {
   }
 }
 
-/** Tells how long an instance accepted after a revocation. */
+/** Measures how long an SDK process kept accepting the session after its revocation. */
 async function seen(
   instance: InstanceProcess,
   revocation: Revocation | Unknown,

@@ -2,17 +2,17 @@ import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 
 import { measured, type Result, type Round } from "./round.js";
 
-/** A line of output: the facts, and the same for people. */
+/** A line of output, as an object for --json and as text. */
 export type Line = readonly [row: object, text: string];
 
-/** The results as people read them. */
+/** The text for each result in the human-readable output. */
 const WORDS: Readonly<Record<Result, string>> = {
   within: "within bound",
   exceeded: "exceeded bound",
   unknown: "not measured",
 };
 
-/** Describes a round that ended at `at`, by the instance that accepted longest. */
+/** Describes a round that ended at `at`. The text shows only the slowest SDK process. */
 export function describeRound({ result, boundMs, instances }: Round, at: Date): Line {
   const row = {
     at: at.toISOString(),
@@ -100,7 +100,7 @@ interface Percentiles {
   readonly max: number;
 }
 
-/** The histogram counts whole microseconds, from 1 on. */
+/** Records a duration in whole microseconds. The histogram's smallest value is 1. */
 function record(histogram: RecordableHistogram, durationMs: number): void {
   histogram.record(Math.max(1, Math.round(durationMs * 1000)));
 }

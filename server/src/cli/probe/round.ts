@@ -1,40 +1,47 @@
 import type { Unknown } from "./instance-process.js";
 import type { Sighting } from "./messages.js";
 
-/** The results of a round: all within the bound, one above it, or it cannot be told. */
+/**
+ * The results of a round: every cache was within the bound, at least one exceeded it, or at least
+ * one could not be measured.
+ */
 export const RESULTS = ["within", "exceeded", "unknown"] as const;
 
 /** One of `RESULTS`. */
 export type Result = (typeof RESULTS)[number];
 
-/** A revocation. Its commit lies between the two instants of the machine. */
+/** The times of a revoke request and its response. The revocation was committed between them. */
 export interface Revocation {
   readonly sentAtMs: number;
   readonly answeredAtMs: number;
 }
 
-/** The time for which one instance went on accepting, between two honest bounds. */
+/** A lower and an upper bound on how long one SDK process accepted a revoked session. */
 export interface Measurement {
-  /** The time from the OK of the revocation to the last acceptance: it was no shorter. */
+  /** The lower bound: the time from the revoke response to the last acceptance. */
   readonly stalenessMs: number;
-  /** The time from the sending of the revocation to the last acceptance: it was no longer. */
+  /** The upper bound: the time from sending the revoke request to the last acceptance. */
   readonly latencyMs: number;
-  /** True if memory still accepted when the round ended. */
+  /** True if the cache still accepted the session when the round ended. */
   readonly isAccepting: boolean;
 }
 
-/** One instance of the SDK, by the address it was given, and how long it accepted. */
+/** The measurement of one SDK process, with the target that it connects to. */
 type InstanceResult = { readonly target: string } & (Measurement | Unknown);
 
-/** One revocation, and what came of it in each instance. */
+/** The result of one revocation, with the measurement of each SDK process. */
 export interface Round {
   readonly result: Result;
-  /** The bound that the round was held to, in ms; undefined while none is known. */
+  /**
+   * The staleness bound that the round was checked against, in ms, or undefined if not yet known.
+   */
   readonly boundMs: number | undefined;
   readonly instances: readonly InstanceResult[];
 }
 
-/** Judges what was seen. One that is above the bound counts, whatever is unknown of the others. */
+/**
+ * Decides a round's result. One process above the bound fails it, even if others were not measured.
+ */
 export function judgeRound(
   instances: readonly InstanceResult[],
   boundMs: number | undefined,
@@ -46,14 +53,14 @@ export function judgeRound(
   return { result: isAbove ? "exceeded" : isKnown ? "within" : "unknown", boundMs, instances };
 }
 
-/** The instances of which it is known how long they accepted. */
+/** Returns the results of the SDK processes that could be measured. */
 export function measured(
   instances: readonly InstanceResult[],
 ): readonly (InstanceResult & Measurement)[] {
   return instances.filter((one): one is InstanceResult & Measurement => "stalenessMs" in one);
 }
 
-/** Tells how long an instance went on accepting. */
+/** Computes how long an SDK process kept accepting a revoked session. */
 export function measure(
   { acceptedAtMs, memory }: Sighting,
   { sentAtMs, answeredAtMs }: Revocation,

@@ -13,14 +13,14 @@ import type { Result } from "./round.js";
 interface RunOptions extends ProberOptions {
   /** The number of rounds after which the run ends. */
   readonly rounds: number;
-  /** True if it goes on after a round above the bound. */
+  /** True to continue after a round that exceeds the bound. */
   readonly keepsGoing: boolean;
-  /** The address for Prometheus; undefined: no metrics. */
+  /** The address for Prometheus metrics, or undefined to serve none. */
   readonly metricsListen: ListenAddress | undefined;
   readonly print: (...line: Line) => void;
 }
 
-/** Measures until the run is over, and returns how many rounds had which result. */
+/** Runs the probe until it finishes or is stopped, and returns the number of rounds per result. */
 export async function runProbe(
   options: RunOptions,
   stop: AbortSignal,

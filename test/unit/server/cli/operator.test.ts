@@ -131,7 +131,7 @@ describe("a usage error", () => {
 
     expect(await runOperator(["--cert", certPath, "--key", key, "stats"])).toBe(2);
     expect(stderr).toBe(
-      `Cannot use ${certPath} with ${key}: they must be a certificate and its own key\n`,
+      `Cannot use ${certPath} with ${key}: the private key is unusable or does not match the certificate\n`,
     );
     authority.remove();
   });
