@@ -81,7 +81,7 @@ it("fails no login where the user in Redis may not count subjects", async () => 
   expect(await world.outcome(await world.create())).toBe("valid");
 });
 
-it("has the doctor find a key that lost its time to live, and no other", async () => {
+it("makes the doctor report only the key that lost its TTL", async () => {
   const inspected = { url: server.url, namespace: harness.namespace, clock: systemClock };
   await harness.store.exportArchive(STEP);
   await world.revoke(await world.create());
@@ -92,6 +92,8 @@ it("has the doctor find a key that lost its time to live, and no other", async (
   expect(await inspectRedis(inspected)).toContainEqual({
     check: "ttl",
     level: "warn",
-    detail: `1 of 9 keys that have to expire never do, such as ${key}`,
+    detail:
+      `the TTL is missing on 1 of 9 keys that should expire, such as ${key}, so they may ` +
+      "use memory forever. If you copied the data, copy it again with its TTLs",
   });
 });

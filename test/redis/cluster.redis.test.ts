@@ -68,8 +68,8 @@ describe("a cluster of three", () => {
     await impatient.close();
 
     expect(answers).toEqual([
-      expect.stringContaining("did not answer in time"),
-      expect.stringContaining("owes answers"),
+      expect.stringContaining("Redis did not reply within store_wait_max"),
+      expect.stringContaining("within store_wait_max; this request was not sent"),
       "none",
     ]);
   });
@@ -123,7 +123,7 @@ describe("a cluster of three", () => {
     expect(log.entries.filter(({ fields }) => "denied" in fields)).toEqual([]);
   });
 
-  it("is looked at by the doctor node by node, and its data as one", async () => {
+  it("gets doctor findings for each node, and one finding for the data as a whole", async () => {
     const findings = await inspectRedis({
       url: cluster.url,
       namespace: "cc:",
@@ -132,7 +132,7 @@ describe("a cluster of three", () => {
 
     const evictions = findings.filter(({ check }) => check === "eviction-policy");
     expect(evictions.map(({ detail }) => detail).sort()).toEqual(
-      cluster.servers.map(({ port }) => `127.0.0.1:${port}: noeviction`).sort(),
+      cluster.servers.map(({ port }) => `127.0.0.1:${port}: maxmemory-policy is noeviction`).sort(),
     );
     expect(findings.filter(({ check }) => check === "schema")).toHaveLength(1);
   });

@@ -65,7 +65,7 @@ describe("a database that Redis does not select", () => {
   });
 
   it.each([
-    { cause: "the user lacks +select", path: "/2", rules: ["-select"], config: {} },
+    { cause: "the Redis user lacks +select", path: "/2", rules: ["-select"], config: {} },
     { cause: "out of range", path: "/16", rules: [], config: {} },
     { cause: "out of range", path: "/-1", rules: [], config: {} },
     {
@@ -166,13 +166,13 @@ describe("a database in a Redis URL", () => {
     ["redis+cluster://:hunter2@a,b/2", ADVICE],
     ["redis+cluster://:hunter2@a,b/sessions", /a cluster has only database 0/],
     ["redis+sentinel://:hunter2@a,b/main/2", /Sentinel URL always uses database 0/],
-    ["redis://:hunter2@a?db=2", /no query/],
-    ["redis://:hunter2@a:6379?db=2", /no query/],
-    ["redis://:hunter2@a/0?db=2", /no query/],
-    ["redis+cluster://:hunter2@a,b?db=2", /no query/],
-    ["redis://:hunter2@a/2x", /database by number/],
-    ["redis://:hunter2@a/2/3", /database by number/],
-    ["redis://:hunter2@a/1.5", /database by number/],
+    ["redis://:hunter2@a?db=2", /a query string is not supported/],
+    ["redis://:hunter2@a:6379?db=2", /a query string is not supported/],
+    ["redis://:hunter2@a/0?db=2", /a query string is not supported/],
+    ["redis+cluster://:hunter2@a,b?db=2", /a query string is not supported/],
+    ["redis://:hunter2@a/2x", /the path must be a database number/],
+    ["redis://:hunter2@a/2/3", /the path must be a database number/],
+    ["redis://:hunter2@a/1.5", /the path must be a database number/],
   ])("%s is refused", (url, message) => {
     expect(() => parseRedisUrl(url)).toThrow(message);
     expect(() => parseRedisUrl(url)).not.toThrow("hunter2");

@@ -66,13 +66,15 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     expect(found.filter((one) => !usual.includes(one))).toEqual([complaint]);
   });
 
-  it("say of memory without a limit what becomes of it", async () => {
+  it("explain the risk and the fix if maxmemory is not set", async () => {
     const server = await start({ maxmemory: "0" });
 
     expect(await inspect(server.url)).toContainEqual({
       check: "maxmemory",
       level: "warn",
-      detail: "no limit: the system ends Redis where memory does",
+      detail:
+        "maxmemory is 0 (no limit), so the operating system may kill Redis when memory runs " +
+        "out. Run CONFIG SET maxmemory <bytes>, then CONFIG REWRITE",
     });
   });
 
@@ -117,7 +119,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     );
   });
 
-  it("look through a user whose password needs escapes in a URL", async () => {
+  it("connect as a user whose password needs URL escapes", async () => {
     const password = "p@ss:w/rd#%?";
     const server = await start();
     const redis = new Redis(server.url);
@@ -125,17 +127,21 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     redis.disconnect();
     const target = `redis://rt:${encodeURIComponent(password)}@127.0.0.1:${server.port}`;
 
-    expect(await inspect(target)).toContainEqual({ check: "user", level: "ok", detail: "rt" });
+    expect(await inspect(target)).toContainEqual({
+      check: "user",
+      level: "ok",
+      detail: "connected as the user rt",
+    });
   });
 
-  it("fail with what Redis said where it lets nobody in", async () => {
+  it("fail with Redis's error code if authentication fails", async () => {
     const server = await start({ requirepass: "hunter2" });
 
     await expect(inspect(`redis://127.0.0.1:${server.port}`)).rejects.toThrow(
-      "Cannot look at Redis: it answered NOAUTH",
+      "Cannot inspect Redis (NOAUTH): Redis requires a password, but none is configured",
     );
     await expect(inspect(`redis://:hunter3@127.0.0.1:${server.port}`)).rejects.toThrow(
-      "Cannot look at Redis: it answered WRONGPASS",
+      "Cannot inspect Redis (WRONGPASS): Redis rejected the user name or password",
     );
   });
 
@@ -147,13 +153,19 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     process.kill(server.pid, "SIGCONT");
   });
 
-  it("refuse a replica, and warn of a primary that writes without its replicas", async () => {
+  it("refuse a Redis replica, and warn about a primary without min-replicas-to-write", async () => {
     const primary = await start();
     const replica = await start({ replicaof: `127.0.0.1 ${primary.port}` });
     await replicated(primary);
 
     expect(await complaints(replica.url)).toContain("refuse role");
-    expect(await complaints(primary.url)).toContain("warn replicas");
+    expect(await inspect(primary.url)).toContainEqual({
+      check: "replicas",
+      level: "warn",
+      detail: expect.stringMatching(
+        /replicas: 1\).* CONFIG SET min-replicas-to-write 1,/,
+      ) as string,
+    });
   });
 
   it("refuse data of a newer server", async () => {
@@ -165,7 +177,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     expect(await complaints(server.url)).toContain("refuse schema");
   });
 
-  it("say of a clock that it is off, from a second on", async () => {
+  it("warn if the Redis clock is a second off, and refuse it if it is over an hour off", async () => {
     const server = await start();
     const findings = await inspectRedis({
       url: server.url,
@@ -180,7 +192,11 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     });
 
     expect(findings).toContainEqual(expect.objectContaining({ check: "clock", level: "warn" }));
-    expect(farOff).toContainEqual(expect.objectContaining({ check: "clock", level: "refuse" }));
+    expect(farOff).toContainEqual({
+      check: "clock",
+      level: "refuse",
+      detail: expect.stringMatching(/is \d{7} ms behind .*limit: 3600000 ms/) as string,
+    });
     expect(await complaints(server.url)).not.toContainEqual(expect.stringContaining("clock"));
   });
 
@@ -276,7 +292,7 @@ describe("the chain of the audit trail (S-45)", () => {
 });
 
 describe("coatcheck doctor", () => {
-  it("exits 0 with a table where nothing is refused, 1 for a warning with --strict", async () => {
+  it("prints a table and exits 0 if no check fails, but exits 1 on a warning with --strict", async () => {
     const env = { COATCHECK_REDIS_URL: (await start()).url };
 
     const [run, strict] = await Promise.all([
@@ -286,12 +302,12 @@ describe("coatcheck doctor", () => {
 
     expect(run).toMatchObject({ code: 0, stderr: "" });
     expect(run.stdout).toMatch(/^LEVEL +CHECK +DETAIL/);
-    expect(run.stdout).toMatch(/ok +eviction-policy +noeviction/);
+    expect(run.stdout).toMatch(/ok +eviction-policy +maxmemory-policy is noeviction/);
     expect(strict.code).toBe(1);
     expect(JSON.parse(strict.stdout)).toContainEqual({
       level: "ok",
       check: "eviction-policy",
-      detail: "noeviction",
+      detail: "maxmemory-policy is noeviction",
     });
   });
 
@@ -315,13 +331,16 @@ describe("coatcheck doctor", () => {
     expect(run.stderr).not.toContain("hunter2");
   });
 
-  it("exits 3 where Redis is away, and shows nothing of the password (INC-15)", async () => {
+  it("exits 3 if Redis is unreachable, without printing the password (INC-15)", async () => {
     const target = `redis://rt:hunter2@127.0.0.1:${await freePort()}`;
 
     const run = await runOperator(["doctor"], { COATCHECK_REDIS_URL: target });
 
     expect(run).toMatchObject({ code: 3, stdout: "" });
-    expect(run.stderr).toBe("Cannot reach Redis: there is no connection (ECONNREFUSED)\n");
+    expect(run.stderr).toBe(
+      "Cannot reach Redis (ECONNREFUSED): the connection was refused. Check that Redis is " +
+        "running at the configured address\n",
+    );
   });
 });
 

@@ -37,9 +37,12 @@ describe("the hash tags", () => {
 });
 
 describe("a namespace", () => {
-  it.each(["a{b}:", "a b:", "{"])("%j is refused", (namespace) => {
-    expect(() => createKeySpace(namespace)).toThrow("no braces and no spaces");
-  });
+  it.each(["a{b}:", "a b:", "{"])(
+    "%j is rejected because it contains a brace or whitespace",
+    (namespace) => {
+      expect(() => createKeySpace(namespace)).toThrow("must not contain braces or whitespace");
+    },
+  );
 });
 
 describe("the keys of a deployment", () => {

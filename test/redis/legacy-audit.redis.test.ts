@@ -204,7 +204,7 @@ describe("52 entries of the first release", () => {
 
     expect(await list()).toEqual(subjects.toReversed());
     expect(readFileSync(path, "utf8").match(/(?<="subject":")[^"]+/g)).toEqual(subjects);
-    expect(await verify()).toMatch(/^ok: 52 entries/);
+    expect(await verify()).toMatch(/^ok: .* is intact \(52 entries checked\)$/);
   });
 
   it.each([
@@ -213,19 +213,24 @@ describe("52 entries of the first release", () => {
   ])("fail verification if an entry was removed %s", async (_where, index, brokenAt) => {
     await harness.redis.xdel(stream, `${START_MS + index}-0`);
 
-    expect(await verify()).toBe(`refuse: the audit trail was changed: ${stream} at ${brokenAt}`);
+    expect(await verify()).toBe(
+      "refuse: audit entries were edited, inserted or deleted outside Coatcheck. Find out " +
+        `who else can write to this Redis. The hash chain breaks in ${stream} at ${brokenAt}`,
+    );
   });
 
   it("pass verification if the oldest were trimmed", async () => {
     await harness.redis.xtrim(stream, "MAXLEN", 40);
 
-    expect(await verify()).toMatch(/^ok: 40 entries/);
+    expect(await verify()).toMatch(/^ok: .* is intact \(40 entries checked\)$/);
   });
 
   it("fail verification if all are gone before they can have expired", async () => {
     await harness.redis.del(stream);
 
     expect(await verify()).toMatch(/^refuse: .* at end$/);
-    expect(await verify(START_MS + AUDIT_RETENTION_MS)).toMatch(/^ok: 0 entries/);
+    expect(await verify(START_MS + AUDIT_RETENTION_MS)).toMatch(
+      /^ok: .* is intact \(0 entries checked\)$/,
+    );
   });
 });

@@ -74,23 +74,25 @@ function warnings({ entries }: CollectedLog): string {
     .join("\n");
 }
 
-describe("an authority's process on an unfit Redis", () => {
+describe("an authority process on an unsafely configured Redis", () => {
   function startAuthority(server: RedisServer, env: Readonly<Record<string, string>> = {}): Child {
     return startChild("server/src/main.ts", {
       env: { COATCHECK_LISTEN: "127.0.0.1:0", COATCHECK_REDIS_URL: server.url, ...env },
     });
   }
 
-  it("ends with exit code 4 and the doctor's sentences, T-22", async () => {
+  it("exits with code 4 and prints the doctor's findings, T-22", async () => {
     const child = startAuthority(await startServer(UNSAFE));
 
     expect(await child.exited).toEqual({ code: 4, signal: null });
     expect(child.stdout).toBe("");
     expect(child.stderr).toContain(
       [
-        "Cannot start: this Redis is not fit for sessions",
-        "  eviction-policy: allkeys-lru: evicting a revocation brings its session back; set noeviction",
-        "COATCHECK_DANGEROUS_REDIS=1 starts all the same",
+        "Cannot start: this Redis is not safe for storing sessions",
+        "  eviction-policy: maxmemory-policy is allkeys-lru, so Redis may evict a revocation " +
+          "and make a revoked session valid again. " +
+          "Run CONFIG SET maxmemory-policy noeviction, then CONFIG REWRITE",
+        "To start anyway and accept the risk, set COATCHECK_DANGEROUS_REDIS=1",
       ].join("\n"),
     );
   });
@@ -101,20 +103,24 @@ describe("an authority's process on an unfit Redis", () => {
     await child.waitForLine(/listens on/);
     await child.kill("SIGTERM");
 
-    expect(child.stderr).toContain("persistence: none: a restart forgets every revocation");
+    expect(child.stderr).toContain(
+      "persistence: appendonly is no and snapshots are off, so a Redis restart loses every session",
+    );
   });
 
-  it("starts where the setting says so, and its log warns", async () => {
+  it("starts with a warning if COATCHECK_DANGEROUS_REDIS is set", async () => {
     const child = startAuthority(await startServer(UNSAFE), { COATCHECK_DANGEROUS_REDIS: "1" });
 
     await child.waitForLine(/listens on/);
     await child.kill("SIGTERM");
 
-    expect(child.stderr).toContain("Redis is not fit for sessions: eviction-policy: allkeys-lru");
+    expect(child.stderr).toContain(
+      "Redis is not safe for storing sessions: eviction-policy: maxmemory-policy is allkeys-lru",
+    );
   });
 });
 
-describe("a store's look at its Redis", () => {
+describe("the store's preflight check of Redis", () => {
   it.each([
     ["eviction-policy", { "maxmemory-policy": "volatile-lru" }],
     ["eviction-policy", UNSAFE],
@@ -170,7 +176,8 @@ describe("a store's look at its Redis", () => {
     await store.start();
 
     expect(warnings(log)).toBe(
-      "Redis may be unfit for sessions: its settings cannot be checked without the right to CONFIG GET",
+      "Redis may not be safe for storing sessions: cannot check its settings (CONFIG is " +
+        "denied). Grant the Redis user +config|get in its ACL",
     );
   });
 
@@ -183,7 +190,7 @@ describe("a store's look at its Redis", () => {
     await expect(refusal).rejects.toThrow(/eviction-policy/);
   });
 
-  it("warns where even INFO is denied", async () => {
+  it("logs a warning if INFO is denied", async () => {
     const server = await startServer();
     await adminOf(server).call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-info");
     const { store, log } = storeOf(`redis://rt:p@127.0.0.1:${server.port}`);
@@ -191,11 +198,11 @@ describe("a store's look at its Redis", () => {
     await store.start();
 
     expect(warnings(log)).toContain(
-      "Redis could not be looked at, so nobody knows if it is fit for sessions: NOPERM",
+      "Cannot check whether Redis is safe for storing sessions (NOPERM): the Redis user lacks",
     );
   });
 
-  it("comes again with the next connection, and only warns and counts then", async () => {
+  it("runs again after a reconnect, and then only logs and counts a failure", async () => {
     const server = await startServer();
     const admin = adminOf(server);
     const { store, log } = storeOf(server.url);
@@ -206,12 +213,14 @@ describe("a store's look at its Redis", () => {
     await eventually(() => store.condition().unfitChecks.length > 0);
 
     expect(store.condition().unfitChecks).toEqual(["eviction-policy"]);
-    expect(warnings(log)).toContain("Redis is not fit for sessions: eviction-policy: allkeys-lru");
+    expect(warnings(log)).toContain(
+      "Redis is not safe for storing sessions: eviction-policy: maxmemory-policy is allkeys-lru",
+    );
     const { head } = await eventually(async () => await store.log.pull(0, undefined, 1));
     expect(head.sequence).toBe(0);
   });
 
-  it("comes late where Redis was away at the start, and ends nothing", async () => {
+  it("runs later if Redis was unreachable at startup, without stopping the store", async () => {
     const server = await startServer(UNSAFE);
     await server.kill();
     const { store, log } = storeOf(server.url);
@@ -222,7 +231,7 @@ describe("a store's look at its Redis", () => {
     await eventually(() => store.condition().unfitChecks.length > 0);
 
     expect(store.condition().unfitChecks).toEqual(["eviction-policy", "persistence"]);
-    expect(warnings(log)).toContain("Redis is not fit for sessions");
+    expect(warnings(log)).toContain("Redis is not safe for storing sessions");
   });
 });
 
@@ -241,7 +250,7 @@ describe("a running store", () => {
     }, PATIENCE);
   }
 
-  it("sees a setting that changes without a new connection, and that it is mended", async () => {
+  it("detects an unsafe setting and its fix without reconnecting", async () => {
     const server = await startServer();
     const admin = adminOf(server);
     const watched = storeOf(server.url, { reapIntervalMs: 1_000 });
@@ -255,10 +264,12 @@ describe("a running store", () => {
 
     const told = watched.log.entries
       .map(({ message }) => message)
-      .filter((text) => text.includes("fit"));
+      .filter((text) => text.includes("for storing sessions"));
     expect(told).toEqual([
-      expect.stringContaining("Redis is not fit for sessions: eviction-policy: allkeys-lru"),
-      "Redis is fit for sessions",
+      expect.stringContaining(
+        "Redis is not safe for storing sessions: eviction-policy: maxmemory-policy is allkeys-lru",
+      ),
+      "Redis now passes the checks for storing sessions safely",
     ]);
   });
 
@@ -283,14 +294,14 @@ describe("a running store", () => {
       }, PATIENCE);
     }
 
-    it("looks at each node, at its start too, and names the one", async () => {
+    it("checks every node at startup, and names the unsafe one", async () => {
       const [, second] = cluster.admins;
       await second?.config("SET", "maxmemory-policy", "allkeys-lru");
 
       const refusal = storeOf(cluster.url).store.start();
 
       await expect(refusal).rejects.toThrow(
-        `eviction-policy: 127.0.0.1:${cluster.servers[1]?.port ?? 0}: allkeys-lru`,
+        `eviction-policy: 127.0.0.1:${cluster.servers[1]?.port ?? 0}: maxmemory-policy is allkeys-lru`,
       );
       await second?.config("SET", "maxmemory-policy", "noeviction");
     });

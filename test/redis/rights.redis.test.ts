@@ -163,7 +163,7 @@ describe("a user in Redis", () => {
     expect(clients).toHaveLength(Number(documented));
   });
 
-  it("is told also once the right is granted", async () => {
+  it("is logged again once the missing permission is granted", async () => {
     await restricted.change("-publish");
     const clock = new ManualClock();
     const log = new CollectedLog();
@@ -174,7 +174,7 @@ describe("a user in Redis", () => {
     await restricted.change("+publish");
     await eventually(() => {
       clock.advance(1_000);
-      return log.entries.some(({ message }) => message.endsWith("may do all that is needed"));
+      return log.entries.some(({ message }) => message.includes("now has every permission"));
     });
 
     await store.close();

@@ -79,7 +79,7 @@ class WatchedStore {
 }
 
 describe("the log of the way to Redis", () => {
-  it("says that Redis was lost, why, and after which time it was regained", async () => {
+  it("logs why Redis became unreachable, and how long it took to return", async () => {
     const server = await startServer();
     const watched = new WatchedStore(server.url);
     await watched.store.start();
@@ -98,7 +98,7 @@ describe("the log of the way to Redis", () => {
     expect(watched.log.entries.at(-1)).toMatchObject({
       level: "info",
       fields: { afterMs: 21_000 },
-      message: "Redis serves every partition",
+      message: "Redis is available for all partitions",
     });
   });
 
@@ -316,7 +316,7 @@ describe("what an authority writes to stderr", () => {
       });
       const child = startAuthority(redis.url(":hunter2@"));
       await child.waitForLine(/listens on/);
-      await eventually(() => child.stderr.includes("Redis serves every partition"));
+      await eventually(() => child.stderr.includes("Redis is available for all partitions"));
 
       const admin = new Redis(redis.server.url);
       await admin.config("SET", "requirepass", "hunter4");
@@ -326,7 +326,9 @@ describe("what an authority writes to stderr", () => {
       await redis.server.kill();
       await eventually(() => child.stderr.includes('"ECONNREFUSED"'));
       await redis.server.start();
-      await eventually(() => child.stderr.split("Redis serves every partition").length > 2);
+      await eventually(
+        () => child.stderr.split("Redis is available for all partitions").length > 2,
+      );
 
       const entries = await entriesOf(child);
       expect(entries.map(({ msg }) => msg)).not.toContainEqual(expect.stringMatching(/a library/));

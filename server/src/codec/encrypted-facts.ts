@@ -32,7 +32,10 @@ export function sealFacts({ writeKey }: Keyring, { sessionId, facts }: Stored): 
   const plain = encodeFacts({ ...Session.create(), attributes });
   const sealed = encrypt(writeKey.key, { tenantId, sessionId }, plain);
   const length = 1 + writeKey.id.length + sealed.length;
-  if (length >= 2 ** 14) throw new RangeError("Cannot encrypt attributes of 16 KiB or more");
+  if (length >= 2 ** 14)
+    throw new RangeError(
+      `Cannot encrypt the attributes: the result has ${length} bytes, but must be below 16 KiB`,
+    );
   return Buffer.concat([
     MARK,
     Buffer.from([(length & 127) | 128, length >> 7, writeKey.id.length]),

@@ -22,7 +22,12 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
   // The change has been made, so no failure may say that nothing was applied (R5).
   function shown<Result extends { readonly record: SessionRecord }>(result: Result): Result {
     const facts = openFacts(keyring(), result.record);
-    if (facts === undefined) throw new StoreUnavailableError("No key opens the result", "unknown");
+    if (facts === undefined)
+      throw new StoreUnavailableError(
+        "The change was applied, but no key in encryption.keys decrypts the session's " +
+          "attributes",
+        "unknown",
+      );
     return { ...result, record: { ...result.record, facts } };
   }
   return {

@@ -42,7 +42,8 @@ export async function createInSteps<Progress>(
 
 function unfinished(evicted: number): StoreUnavailableError {
   return new StoreUnavailableError(
-    `Cannot create a session: its steps ended early, with ${evicted} sessions evicted`,
+    "Cannot create a session: the call stopped before it finished enforcing the session " +
+      `limits (${evicted} sessions evicted so far). Retry with the same request id`,
     evicted === 0 ? "no" : "unknown",
   );
 }

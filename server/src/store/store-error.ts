@@ -35,7 +35,7 @@ export class KeyUnavailableError extends Error {
   readonly keyId: string;
 
   constructor(sessionId: string, keyId: string) {
-    super("Cannot decrypt the session's attributes");
+    super("Cannot decrypt the session's attributes with any key in encryption.keys");
     this.sessionId = sessionId;
     this.keyId = keyId;
   }

@@ -79,7 +79,7 @@ export function createSession(
   if (partition.records.has(command.sessionId)) {
     // Never adopt an id (S-02): its old record may be a revocation that must not be forgotten.
     throw new StoreUnavailableError(
-      `Cannot create session ${command.sessionId}: the id is taken`,
+      `Cannot create session ${command.sessionId}: a session with this id already exists`,
       "no",
     );
   }

@@ -286,7 +286,8 @@ class ProcessStore implements MemoryStore {
     const sessions = this.#partitions.reduce((sum, { records }) => sum + records.size, 0);
     if (sessions >= this.#options.sessionsMax) {
       throw new StoreFullError(
-        `Cannot create a session: the memory store holds ${sessions}, its limit`,
+        `Cannot create a session: the memory store is full with ${sessions} sessions. Raise ` +
+          "memory_sessions_max, or use Redis",
       );
     }
     return createSession(this.#of(command.sessionId), command, progress);

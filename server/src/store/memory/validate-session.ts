@@ -73,8 +73,9 @@ function requireSeen(partition: MemoryPartition, { minRevision }: ValidateComman
     minRevision?.partition === head.partition && compareRevisions(minRevision, head) > 0;
   if (isAhead) {
     throw new StoreBehindError(
-      `Cannot validate at revision ${minRevision.generation}-${minRevision.sequence} of partition ` +
-        `${head.partition}: the log ends at ${head.generation}-${head.sequence}`,
+      "Cannot validate a token: min_revision is " +
+        `${minRevision.generation}-${minRevision.sequence}, but the revocation log of ` +
+        `partition ${head.partition} ends at ${head.generation}-${head.sequence}`,
     );
   }
 }

@@ -9,7 +9,7 @@ export async function appendDenied(
 ): Promise<void> {
   await link.run("append_denied", {
     partition,
-    attempt: "record refused calls",
+    attempt: "write denied calls to the audit trail",
     keys: [link.keys.head(partition)],
     args: [
       JSON.stringify({

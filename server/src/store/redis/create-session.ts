@@ -64,7 +64,10 @@ function decodeStep(reply: ReplyList, { sessionId }: CreateCommand): CreateStep<
     case "REUSED":
       return REQUEST_ID_REUSED;
     case "TAKEN":
-      throw new StoreUnavailableError(`Cannot create session ${sessionId}: the id is taken`, "no");
+      throw new StoreUnavailableError(
+        `Cannot create session ${sessionId}: a session with this id already exists`,
+        "no",
+      );
     default:
       throw unexpected("create_session", status);
   }

@@ -9,7 +9,7 @@ export async function keepTicket(
 ): Promise<string | undefined> {
   const reply = await link.run("keep_ticket", {
     partition,
-    attempt: "keep a ticket",
+    attempt: "read or store an import mapping",
     keys: [link.keys.head(partition)],
     args: [JSON.stringify({ ticket, keep: keepMs, session: sessionId })],
   });

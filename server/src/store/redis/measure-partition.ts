@@ -17,7 +17,7 @@ export async function measurePartitions(link: RedisLink): Promise<readonly Parti
 async function measurePartition(link: RedisLink, partition: number): Promise<PartitionSize> {
   const reply = await link.run("measure_partition", {
     partition,
-    attempt: "measure a partition",
+    attempt: "read the size of a partition",
     keys: [link.keys.head(partition)],
     args: [IDLE_SAMPLES_MAX, "peak", "reaped", "lasted", ...LASTED_BUCKETS],
   });

@@ -78,7 +78,8 @@ export async function pullRevocations(
   );
   if (reply.text(0) === "SCHEMA") {
     throw new UnsupportedSchemaError(
-      `Cannot use partition ${partition}: its data has schema ${reply.text(1)}, this server knows ${SCHEMA}`,
+      `Cannot use partition ${partition}: its data has schema version ${reply.text(1)}, ` +
+        `but this server supports only up to ${SCHEMA}. Upgrade Coatcheck`,
     );
   }
   if (reply.text(0) === "UNWITNESSED") {
@@ -115,7 +116,9 @@ const VERDICTS: readonly ResumeVerdict[] = ["continue", "too-old", "history-fork
 function parseVerdict(text: string): ResumeVerdict {
   const verdict = VERDICTS.find((known) => known === text);
   if (verdict === undefined) {
-    throw new TypeError(`Cannot read ${JSON.stringify(text)} as a verdict`);
+    throw new TypeError(
+      `The Redis script pull_revocations returned the unknown resume verdict ${JSON.stringify(text)}`,
+    );
   }
   return verdict;
 }

@@ -8,7 +8,7 @@ export async function reapSessions(
 ): Promise<number> {
   const looked = await link.run("reap_sessions", {
     partition,
-    attempt: "reap sessions",
+    attempt: "clean up expired sessions",
     keys: [link.keys.head(partition)],
     args: [
       JSON.stringify({ limit, audit_retention: auditRetentionMs, audit_max: link.auditLength }),

@@ -18,7 +18,7 @@ export async function revokeDevice(
   const partition = subjectPartition(tenantId, subject);
   const reply = await mutate(link, {
     script: "revoke_device",
-    attempt: "revoke a device",
+    attempt: "revoke a device's sessions",
     partition,
     keys: [link.keys.index(partition, keyDigest(tenantId, subject))],
     command: {

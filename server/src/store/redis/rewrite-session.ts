@@ -13,7 +13,7 @@ export async function rewriteSession(
   const partition = partitionOf(sessionId);
   const reply = await link.run("rewrite_session", {
     partition,
-    attempt: "rewrite a session",
+    attempt: "re-encrypt a session's attributes",
     keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
     args: [String(expectedVersion), facts, packHistory(history)],
   });

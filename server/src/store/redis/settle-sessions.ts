@@ -10,7 +10,7 @@ export async function settleSessions(
 ): Promise<SettleResult> {
   const reply = await mutate(link, {
     script: "settle_sessions",
-    attempt: "settle sessions",
+    attempt: "sweep revoked sessions",
     partition,
     keys: [],
     command: { pause: Math.ceil(pauseMs) },

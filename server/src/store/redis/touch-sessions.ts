@@ -28,7 +28,7 @@ async function touchStep(
   const { keys } = link;
   const reply = await link.run("touch_sessions", {
     partition,
-    attempt: "record uses",
+    attempt: "record session activity",
     weight: uses.length,
     keys: [
       keys.head(partition),

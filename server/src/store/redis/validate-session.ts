@@ -185,7 +185,8 @@ function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply {
   const code = reader.byte();
   if (code === BEHIND) {
     throw new StoreBehindError(
-      `Cannot validate in partition ${partitionOf(sessionId)}: its log has not reached the revision asked for`,
+      `Cannot validate a token: the revocation log of partition ${partitionOf(sessionId)} ` +
+        "has not reached the request's min_revision",
     );
   }
   const outcome = decodeOutcome(code);

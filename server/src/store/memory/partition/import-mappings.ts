@@ -20,7 +20,8 @@ export class ImportMappings {
     const entry = this.#entries.get(ticket);
     if (entry === undefined && this.#entries.size >= MAPPINGS_MAX) {
       throw new StoreFullError(
-        `Cannot keep a ticket: a partition holds ${MAPPINGS_MAX}, its limit`,
+        "Cannot store an import mapping: the memory store has reached its limit of " +
+          `${MAPPINGS_MAX} mappings in this partition. Use Redis for an import of this size`,
       );
     }
     if (entry !== undefined && entry.untilMs >= untilMs) return;

@@ -1,21 +1,29 @@
 import { findDenial, type PermissionQuery } from "../link/permissions.js";
-import { type Finding, ok, refuse, warn } from "./finding.js";
+import { type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
 /** Judges the user that we are to Redis. */
 export function judgeUser({ user }: NodeState): Finding {
   if (user === undefined) {
-    return ok("user", "an own one, that may not ask for its name");
+    return ok(
+      "user",
+      "connected as a restricted user, whose name is unknown (ACL WHOAMI is denied)",
+    );
   }
   return user === "default"
-    ? warn("user", "the default user, who may do everything; make one with its own rights")
-    : ok("user", user);
+    ? warn(
+        "user",
+        "connected as the default user, which normally has every permission. Create a " +
+          "restricted user with ACL SETUSER, and name it in COATCHECK_REDIS_URL",
+      )
+    : ok("user", `connected as the user ${user}`);
 }
 
 /** Checks the user's permissions, as a running authority does. */
 export async function inspectPermissions(query: PermissionQuery): Promise<Finding> {
   const denial = await findDenial(query);
-  if (denial === undefined) return ok("permissions", "nothing that Coatcheck uses is denied");
+  if (denial === undefined)
+    return ok("permissions", "the Redis user has every permission that Coatcheck uses");
   return (denial.isBlocking ? refuse : warn)("permissions", denial.message);
 }
 
@@ -23,9 +31,13 @@ export async function inspectPermissions(query: PermissionQuery): Promise<Findin
 export function judgeDebugCommand({ config }: NodeState): Finding {
   const setting = config?.get("enable-debug-command");
   if (setting === undefined) {
-    return warn("debug-command", "enable-debug-command cannot be asked for (CONFIG is denied)");
+    return warn("debug-command", unreadable("enable-debug-command"));
   }
   return setting === "no"
-    ? ok("debug-command", "off")
-    : warn("debug-command", `${setting}: it can stop and crash the server`);
+    ? ok("debug-command", "enable-debug-command is no")
+    : warn(
+        "debug-command",
+        `enable-debug-command is ${setting}, so a client can block or crash Redis with ` +
+          "DEBUG. Set it to no in redis.conf and restart Redis",
+      );
 }

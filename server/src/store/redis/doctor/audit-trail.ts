@@ -51,8 +51,12 @@ export async function inspectAuditTrail(
     }
   }
   return broken.length === 0
-    ? ok("audit-chain", `${entries} entries, each follows from the one before`)
-    : refuse("audit-chain", `the audit trail was changed: ${broken.join("; ")}`);
+    ? ok("audit-chain", `the hash chain of the audit trail is intact (${entries} entries checked)`)
+    : refuse(
+        "audit-chain",
+        "audit entries were edited, inserted or deleted outside Coatcheck. Find out who else " +
+          `can write to this Redis. The hash chain breaks in ${broken.join("; ")}`,
+      );
 }
 
 /** True if the newest entry that the head knows of is not there, and too young to have expired. */

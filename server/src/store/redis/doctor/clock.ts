@@ -7,10 +7,22 @@ const CLOCK_OFFSET_REFUSE_MS = 3_600_000;
 
 /** Judges the distance between the node's clock and this machine's. */
 export function judgeClock({ offsetMs }: NodeState): Finding {
-  const detail = `${Math.round(offsetMs)} ms from this machine's`;
   const distance = Math.abs(offsetMs);
+  const direction = offsetMs < 0 ? "behind" : "ahead of";
+  const detail = `the Redis clock is ${Math.round(distance)} ms ${direction} this machine's clock`;
+  const fix = "Synchronize both clocks, for example with NTP";
   if (distance > CLOCK_OFFSET_REFUSE_MS) {
-    return refuse("clock", detail);
+    return refuse(
+      "clock",
+      `${detail} (limit: ${CLOCK_OFFSET_REFUSE_MS} ms), so clients' log positions may be ` +
+        `rejected as invalid. ${fix}`,
+    );
   }
-  return distance > CLOCK_OFFSET_WARN_MS ? warn("clock", detail) : ok("clock", detail);
+  return distance > CLOCK_OFFSET_WARN_MS
+    ? warn(
+        "clock",
+        `${detail} (expected: at most ${CLOCK_OFFSET_WARN_MS} ms), and session deadlines ` +
+          `follow the Redis clock. ${fix}`,
+      )
+    : ok("clock", detail);
 }

@@ -21,3 +21,16 @@ export function warn(check: string, detail: string): Finding {
 export function refuse(check: string, detail: string): Finding {
   return { check, level: "refuse", detail };
 }
+
+/** Marks the findings about settings that cannot be read. The preflight check searches for it. */
+export const CONFIG_DENIED = "(CONFIG is denied)";
+
+/** Explains that a setting cannot be read, and how to allow it. */
+export function unreadable(setting: string): string {
+  return `cannot check ${setting} ${CONFIG_DENIED}. Grant the Redis user +config|get in its ACL`;
+}
+
+/** Returns the instruction to change a Redis setting so that it also survives a restart. */
+export function configSet(setting: string, value: string | number): string {
+  return `Run CONFIG SET ${setting} ${value}, then CONFIG REWRITE`;
+}

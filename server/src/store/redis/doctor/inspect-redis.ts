@@ -1,6 +1,7 @@
 import type { Clock } from "../../../base/clock.js";
 import { createPlainClient, parseRedisUrl, type RedisCredentials } from "../link/connection.js";
 import { DatabaseError } from "../link/database.js";
+import { meaningOf } from "../link/failure-reason.js";
 import { createKeySpace } from "../link/keys.js";
 import { replyCode } from "../link/redis-error.js";
 import type { ScriptClient } from "../link/scripts.js";
@@ -82,7 +83,13 @@ async function inspectAll(
     findings.push(await inspectAuditTrail(client, { keys, clock }));
   } catch (error) {
     if (replyCode(error) !== "NOPERM") throw error;
-    findings.push(refuse("incomplete", "a missing permission prevented the remaining checks"));
+    findings.push(
+      refuse(
+        "incomplete",
+        "the remaining checks were skipped because the Redis user lacks a permission. Grant " +
+          "it, and run the doctor again",
+      ),
+    );
   }
   return [...findings, await inspectPermissions({ client, keys, user, noAudit })];
 }
@@ -97,7 +104,10 @@ function codeOf(error: unknown): string | undefined {
 }
 
 function reasonOf(code = ""): string {
-  return code === "" || code.startsWith("(")
-    ? `Cannot reach Redis: there is no connection ${code}`.trimEnd()
-    : `Cannot look at Redis: it answered ${code}`;
+  if (code === "") {
+    return "Cannot reach Redis: the connection failed or timed out. Check that Redis is running at COATCHECK_REDIS_URL";
+  }
+  return code.startsWith("(")
+    ? `Cannot reach Redis ${code}: ${meaningOf(code.slice(1, -1))}`
+    : `Cannot inspect Redis (${code}): ${meaningOf(code)}`;
 }

@@ -1,10 +1,13 @@
 import { replyCode } from "../link/redis-error.js";
 import { primariesOf, type ScriptClient } from "../link/scripts.js";
-import { type Finding, ok, refuse, warn } from "./finding.js";
+import { configSet, type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
 /** The least value of hash-max-listpack-value with which a session is packed tightly. */
 const LISTPACK_VALUE_MIN = 1024;
+
+/** The value that the manual recommends. It also fits sessions with 1 KB of attributes. */
+const LISTPACK_VALUE_ADVISED = 2048;
 
 /** The pages of 1,000 keys of each node in which the doctor looks for keys that never expire. */
 const TTL_PAGES_MAX = 100;
@@ -16,10 +19,11 @@ const EXPIRING = /^\{\w+\}:(?:[srpt]:|e\b)/;
 export function judgeEviction({ info }: NodeState): Finding {
   const policy = info.get("maxmemory_policy") ?? "unknown";
   return policy === "noeviction"
-    ? ok("eviction-policy", policy)
+    ? ok("eviction-policy", "maxmemory-policy is noeviction")
     : refuse(
         "eviction-policy",
-        `${policy}: evicting a revocation brings its session back; set noeviction`,
+        `maxmemory-policy is ${policy}, so Redis may evict a revocation and make a revoked ` +
+          `session valid again. ${configSet("maxmemory-policy", "noeviction")}`,
       );
 }
 
@@ -27,24 +31,36 @@ export function judgeEviction({ info }: NodeState): Finding {
 export function judgeMemory({ info }: NodeState): Finding {
   const bytes = Number(info.get("maxmemory") ?? 0);
   if (bytes === 0) {
-    return warn("maxmemory", "no limit: the system ends Redis where memory does");
+    return warn(
+      "maxmemory",
+      "maxmemory is 0 (no limit), so the operating system may kill Redis when memory runs " +
+        `out. ${configSet("maxmemory", "<bytes>")}`,
+    );
   }
   const used = Number(info.get("used_memory") ?? 0) / bytes;
-  const detail = `${Math.round(used * 100)} % of ${Math.round(bytes / 1_048_576)} MiB used`;
-  return used > 0.85 ? warn("maxmemory", detail) : ok("maxmemory", detail);
+  const detail = `Redis uses ${Math.round(used * 100)} % of maxmemory (${Math.round(bytes / 1_048_576)} MiB)`;
+  return used > 0.85
+    ? warn(
+        "maxmemory",
+        `${detail}, and the authority refuses new sessions from 85 %. ` +
+          `${configSet("maxmemory", "<more bytes>")}`,
+      )
+    : ok("maxmemory", detail);
 }
 
 /** Judges the packing of session records. */
 export function judgeListpack({ config }: NodeState): Finding {
   const text = config?.get("hash-max-listpack-value");
   if (text === undefined) {
-    return warn("listpack", "hash-max-listpack-value cannot be asked for (CONFIG is denied)");
+    return warn("listpack", unreadable("hash-max-listpack-value"));
   }
   return Number(text) >= LISTPACK_VALUE_MIN
-    ? ok("listpack", `hash-max-listpack-value ${text}`)
+    ? ok("listpack", `hash-max-listpack-value is ${text}`)
     : warn(
         "listpack",
-        `hash-max-listpack-value ${text}: a session takes three times the memory; set ${LISTPACK_VALUE_MIN}`,
+        `hash-max-listpack-value is ${text}, below ${LISTPACK_VALUE_MIN}, so sessions may ` +
+          "not fit Redis's compact encoding and then use more memory. " +
+          `${configSet("hash-max-listpack-value", LISTPACK_VALUE_ADVISED)}`,
       );
 }
 
@@ -75,11 +91,19 @@ export async function inspectTimesToLive(
     }
   } catch (error) {
     if (replyCode(error) !== "NOPERM") throw error;
-    return warn("ttl", "keys cannot be looked at (SCAN or PTTL is denied)");
+    return warn(
+      "ttl",
+      "cannot check whether keys have a TTL (SCAN or PTTL is denied). " +
+        "Grant the Redis user +scan +pttl in its ACL",
+    );
   }
-  const keys = `${isAll ? "" : "the first "}${looked} keys that have to expire`;
+  const keys = `${isAll ? "" : "the first "}${looked} keys that should expire`;
   const [first] = lasting;
   return first === undefined
-    ? ok("ttl", `${keys} do`)
-    : warn("ttl", `${lasting.length} of ${keys} never do, such as ${first}`);
+    ? ok("ttl", `no TTL is missing on ${keys}`)
+    : warn(
+        "ttl",
+        `the TTL is missing on ${lasting.length} of ${keys}, such as ${first}, so they may ` +
+          "use memory forever. If you copied the data, copy it again with its TTLs",
+      );
 }

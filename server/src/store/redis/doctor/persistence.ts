@@ -1,4 +1,4 @@
-import { type Finding, ok, refuse, warn } from "./finding.js";
+import { configSet, type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
 /** Judges what a restart forgets, and the last writes to the disk where they failed. */
@@ -8,28 +8,52 @@ export function judgePersistence(state: NodeState): readonly Finding[] {
 
 function judgeDisk({ info }: NodeState): readonly Finding[] {
   const failed = [
-    info.get("aof_last_write_status") === "err" ? "the last AOF write failed" : "",
-    info.get("rdb_last_bgsave_status") === "err" ? "the last snapshot failed" : "",
+    info.get("aof_last_write_status") === "err" ? "aof_last_write_status is err" : "",
+    info.get("rdb_last_bgsave_status") === "err" ? "rdb_last_bgsave_status is err" : "",
   ].filter((text) => text !== "");
-  return failed.length === 0 ? [] : [refuse("disk", failed.join(", "))];
+  if (failed.length === 0) return [];
+  return [
+    refuse(
+      "disk",
+      `the last write to disk failed (${failed.join(", ")}), so Redis may reject ` +
+        "revocations and other writes. Check the free space and permissions of Redis's data " +
+        "directory",
+    ),
+  ];
 }
 
 function judgeFiles({ info, config }: NodeState): Finding {
   if (info.get("aof_enabled") === "1") {
     const fsync = config?.get("appendfsync");
     if (fsync === undefined) {
-      return warn("persistence", "AOF; appendfsync cannot be asked for (CONFIG is denied)");
+      return warn("persistence", `appendonly is yes, but Coatcheck ${unreadable("appendfsync")}`);
     }
     if (fsync === "no") {
-      return warn("persistence", "AOF without fsync: a crash of the machine loses up to 30 s");
+      return warn(
+        "persistence",
+        "appendfsync is no, so a machine crash can lose about 30 s of revocations. " +
+          `${configSet("appendfsync", "everysec")}`,
+      );
     }
-    const loss = fsync === "everysec" ? ": a crash may lose the last two seconds" : "";
-    return ok("persistence", `AOF, appendfsync ${fsync}${loss}`);
+    const loss = fsync === "everysec" ? ", so a crash can lose about 2 s of writes" : "";
+    return ok("persistence", `appendonly is yes and appendfsync is ${fsync}${loss}`);
   }
+  const fix = configSet("appendonly", "yes");
   if (config === undefined) {
-    return warn("persistence", "no AOF; snapshots cannot be asked for (CONFIG is denied)");
+    return warn(
+      "persistence",
+      "appendonly is no, so a crash loses the revocations since the last snapshot, if " +
+        `there is one. ${fix}. Coatcheck ${unreadable("the snapshot setting save")}`,
+    );
   }
   return (config.get("save") ?? "") === ""
-    ? refuse("persistence", "none: a restart forgets every revocation and every session")
-    : warn("persistence", "snapshots only: a crash forgets the revocations since the last");
+    ? refuse(
+        "persistence",
+        "appendonly is no and snapshots are off, so a Redis restart loses every session and " +
+          `revocation. ${fix}`,
+      )
+    : warn(
+        "persistence",
+        `appendonly is no, so a crash loses the revocations since the last snapshot. ${fix}`,
+      );
 }

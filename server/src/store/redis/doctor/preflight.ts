@@ -1,9 +1,9 @@
 import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import { StateReport } from "../../../base/state-report.js";
-import { failureReason } from "../link/failure-reason.js";
+import { failureReason, meaningOf } from "../link/failure-reason.js";
 import type { ScriptClient } from "../link/scripts.js";
-import type { Finding } from "./finding.js";
+import { CONFIG_DENIED, type Finding, unreadable } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
 
 /*
@@ -27,9 +27,9 @@ export class UnsafeRedisError extends Error {
   constructor(findings: readonly Finding[]) {
     super(
       [
-        "Cannot start: this Redis is not fit for sessions",
+        "Cannot start: this Redis is not safe for storing sessions",
         ...findings.map(({ check, detail }) => `  ${check}: ${detail}`),
-        "COATCHECK_DANGEROUS_REDIS=1 starts all the same",
+        "To start anyway and accept the risk, set COATCHECK_DANGEROUS_REDIS=1",
       ].join("\n"),
     );
   }
@@ -59,7 +59,8 @@ export class Preflight {
     this.#report = new StateReport(options.clock, ({ trouble, isFirst, isRepeat }) => {
       if (isRepeat) return;
       if (trouble !== undefined) options.log.warn({}, trouble);
-      else if (!isFirst) options.log.info({}, "Redis is fit for sessions");
+      else if (!isFirst)
+        options.log.info({}, "Redis now passes the checks for storing sessions safely");
     });
   }
 
@@ -124,7 +125,7 @@ export class Preflight {
       // A connection that broke has a line of its own.
       if (reason === "CLOSED") return;
       this.#report.note(
-        `Redis could not be looked at, so nobody knows if it is fit for sessions: ${reason}`,
+        `Cannot check whether Redis is safe for storing sessions (${reason}): ${meaningOf(reason)}`,
       );
     }
   }
@@ -133,12 +134,12 @@ export class Preflight {
 /** Says what is not fine, in one line; undefined where nothing hurts. */
 function describe(findings: readonly Finding[], failures: readonly Finding[]): string | undefined {
   const sentences = failures.map(({ check, detail }) => `${check}: ${detail}`);
-  if (findings.some(({ detail }) => detail.includes("(CONFIG is denied)"))) {
-    sentences.push("its settings cannot be checked without the right to CONFIG GET");
+  if (findings.some(({ detail }) => detail.includes(CONFIG_DENIED))) {
+    sentences.push(unreadable("its settings"));
   }
   if (sentences.length === 0) {
     return undefined;
   }
-  const opening = failures.length === 0 ? "Redis may be unfit" : "Redis is not fit";
-  return `${opening} for sessions: ${sentences.join("; ")}`;
+  const opening = failures.length === 0 ? "Redis may not be safe" : "Redis is not safe";
+  return `${opening} for storing sessions: ${sentences.join("; ")}`;
 }

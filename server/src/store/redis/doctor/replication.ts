@@ -1,28 +1,42 @@
 import { readDemand } from "../link/replica-proofs.js";
-import { type Finding, ok, refuse, warn } from "./finding.js";
+import { configSet, type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 import { replicasNeeded } from "./replaced-window.js";
 
 /** Judges the node's role: a replica takes no revocations. */
 export function judgeRole({ info }: NodeState): Finding {
   const role = info.get("role") ?? "unknown";
-  return role === "master" ? ok("role", "primary") : refuse("role", `${role}: not a primary`);
+  return role === "master"
+    ? ok("role", "this Redis node is a primary")
+    : refuse(
+        "role",
+        `this Redis node is not a primary (its role is ${role}), so it cannot store sessions ` +
+          "or revocations. Point COATCHECK_REDIS_URL at the primary",
+      );
 }
 
 /** Judges what a failover to a replica can lose. */
 export function judgeReplicas({ info, config }: NodeState): Finding {
   const replicas = Number(info.get("connected_slaves") ?? 0);
   if (replicas === 0) {
-    return ok("replicas", "none: no failover can lose a revocation");
+    return ok("replicas", "no Redis replica is connected, so no failover can lose a revocation");
+  }
+  const connected = `connected Redis replicas: ${replicas}`;
+  if (config === undefined) {
+    return warn("replicas", `${unreadable("min-replicas-to-write")} (${connected})`);
   }
   const least = readDemand(config)?.replicas ?? 0;
   const needed = replicasNeeded(replicas, info.get("cluster_enabled") === "1");
-  const detail = `${replicas}, at least ${least} to write`;
-  if (least >= needed) return ok("replicas", detail);
+  const setting =
+    least === 0
+      ? "min-replicas-to-write or min-replicas-max-lag is 0"
+      : `min-replicas-to-write is ${least}`;
+  if (least >= needed) return ok("replicas", `${setting} (${connected})`);
+  const lag = least === 0 ? ", and keep min-replicas-max-lag above 0" : "";
   return warn(
     "replicas",
-    least === 0
-      ? `${replicas} without min-replicas-to-write: a failover can lose revocations`
-      : `${detail}: a primary that was replaced may keep as many; min-replicas-to-write should be ${needed}`,
+    `${setting} (${connected}), so after a failover the old primary may keep accepting ` +
+      `revocations that are then lost. ${configSet("min-replicas-to-write", needed)}, on ` +
+      `every node${lag}`,
   );
 }

@@ -19,8 +19,14 @@ function judgeSchemas(schemas: readonly string[]): Finding {
   if (newer.length > 0) {
     return refuse(
       "schema",
-      `${newer.join(", ")}: written by a newer server; this one knows ${SCHEMA}`,
+      `a newer Coatcheck wrote this data with schema version ${newer.join(", ")}, but this ` +
+        `version supports only up to ${SCHEMA}. Upgrade Coatcheck`,
     );
   }
-  return ok("schema", schemas.length === 0 ? "no data yet" : schemas.join(", "));
+  return ok(
+    "schema",
+    schemas.length === 0
+      ? "this namespace has no Coatcheck data yet"
+      : `the data has schema version ${schemas.join(", ")}`,
+  );
 }

@@ -22,9 +22,11 @@ export async function inspectTimeAhead(client: ScriptClient, keys: KeySpace): Pr
   return aheadMs > AHEAD_WARN_MS
     ? warn(
         "time",
-        `the data is ${Math.round(aheadMs)} ms ahead of Redis's clock, which was set back`,
+        `the latest stored timestamp is ${Math.round(aheadMs)} ms ahead of the Redis clock, ` +
+          "which was probably set back. Expired sessions stay expired, but reported times are " +
+          "off until the clock catches up",
       )
-    : ok("time", "the data is not ahead of Redis's clock");
+    : ok("time", "the stored timestamps are not ahead of the Redis clock");
 }
 
 async function clockMs(node: Redis): Promise<number> {

@@ -20,16 +20,25 @@ export function judgeVersion({ info }: Pick<NodeState, "info">): Finding {
   const [major = 0, minor = 0, patch = 0] = version.split(".").map(Number);
   const detail = `${name} ${version}`;
   if (major < 7) {
-    return refuse("version", `${detail}: scripts with flags need 7.0`);
+    return refuse(
+      "version",
+      `${detail} is too old, because Coatcheck's Lua scripts need 7.0 or later. Upgrade ` +
+        "the server",
+    );
   }
   const floor = PATCH_FLOORS[`${name} ${major}.${minor}`];
   if (major === 7 && minor === 0) {
-    return warn("version", `${detail}: no more fixes but those that a distribution brings`);
+    return warn(
+      "version",
+      `${detail} no longer gets security fixes, except from Linux distributions. Upgrade ` +
+        "to a maintained release, or check that your package is patched",
+    );
   }
   return floor !== undefined && patch < floor
     ? refuse(
         "version",
-        `${detail}: known holes in the script engine, fixed in ${major}.${minor}.${floor}`,
+        `${detail} has known vulnerabilities in its Lua engine. Upgrade to ` +
+          `${major}.${minor}.${floor} or later`,
       )
     : ok("version", detail);
 }

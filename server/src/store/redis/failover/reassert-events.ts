@@ -67,7 +67,7 @@ async function reassertSome(
   const reply = new ReplyList(
     await link.send("reassert_events", {
       partition,
-      attempt: "say again what a failover lost",
+      attempt: "replay revocations that Redis lost",
       weight: events.length,
       keys: [link.keys.head(partition)],
       args: [

@@ -12,7 +12,7 @@ export async function recallEvents(link: RedisLink, partition: number): Promise<
     const { generation } = link.knowledge.history(partition);
     const reply = await link.run("recall_events", {
       partition,
-      attempt: "read the latest events",
+      attempt: "read recent revocation events",
       weight: STEP,
       keys: [link.keys.head(partition)],
       args: [before, STEP],

@@ -66,7 +66,8 @@ export function parseRedisUrl(url: string): RedisTarget {
   const [, scheme, mode, login, hosts = "", path = "", query] = match;
   if (query !== undefined) {
     throw new Error(
-      "Cannot read the Redis URL: it takes no query; name a database as in redis://host:port/2",
+      "Cannot read the Redis URL: a query string is not supported. To select a database, " +
+        "put its number in the path, as in redis://host:port/2",
     );
   }
   const kind = mode === "sentinel" || mode === "cluster" ? mode : "single";
@@ -85,8 +86,9 @@ export function parseRedisUrl(url: string): RedisTarget {
 function readPrimaryName(path: string): string {
   if (path === "" || path.includes("/")) {
     throw new Error(
-      "Cannot read the Redis URL: after the Sentinels it must name the primary and nothing else; " +
-        "a Sentinel URL always uses database 0, and COATCHECK_NAMESPACE separates deployments",
+      "Cannot read the Redis URL: the path of a Sentinel URL must be just the primary's " +
+        "name, as in redis+sentinel://host,host/name. A Sentinel URL always uses database 0; " +
+        "use COATCHECK_NAMESPACE to separate deployments",
     );
   }
   return path;
@@ -96,11 +98,14 @@ function readDatabase(path: string, kind: "single" | "cluster"): number {
   const database = Number(path);
   if (kind === "cluster" && database !== 0) {
     throw new DatabaseError(
-      "a cluster has only database 0, and COATCHECK_NAMESPACE separates deployments",
+      "a cluster has only database 0; use COATCHECK_NAMESPACE to separate deployments",
     );
   }
   if (!Number.isInteger(database)) {
-    throw new Error("Cannot read the Redis URL: after the host it must name a database by number");
+    throw new Error(
+      "Cannot read the Redis URL: the path must be a database number, as in " +
+        "redis://host:port/2",
+    );
   }
   return database;
 }

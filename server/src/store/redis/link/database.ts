@@ -33,8 +33,9 @@ export function requireDatabase(client: Redis, database: number): void {
 }
 
 function causeOf({ message }: Error, database: number): string {
-  if (message.startsWith("NOPERM")) return `the user lacks +select for database ${database}`;
-  if (message.includes("out of range")) return `database ${database} is out of range`;
+  if (message.startsWith("NOPERM")) return `the Redis user lacks +select for database ${database}`;
+  if (message.includes("out of range"))
+    return `database ${database} is out of range for the Redis setting "databases"`;
   if (message.includes("cluster mode")) return "Redis in cluster mode has only database 0";
   return "SELECT is disabled on this Redis";
 }

@@ -128,7 +128,9 @@ export class EventMemory {
   #of(partition: number): PartitionMemory {
     const memory = this.#partitions[partition];
     if (memory === undefined) {
-      throw new RangeError(`There is no partition ${partition}: 0 to ${PARTITION_COUNT - 1}`);
+      throw new RangeError(
+        `Partition ${partition} is out of range; expected 0 to ${PARTITION_COUNT - 1}`,
+      );
     }
     return memory;
   }

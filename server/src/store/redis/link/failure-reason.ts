@@ -31,29 +31,35 @@ export const DATABASE_ADVICE =
 
 /** Codes that are more than a word to look up. */
 const MEANINGS: Readonly<Record<string, string>> = {
-  BUSY: "a script has been running for too long",
-  CLOSED: "the connection was closed",
-  CLUSTERDOWN: "the cluster does not serve every slot",
-  DEPOSED: "another Redis has a newer history: it was replaced as primary",
-  ECONNREFUSED: "nothing listens there",
-  ECONNRESET: "the connection was reset",
-  ENOTFOUND: "the name of its host is not known",
-  ETIMEDOUT: "no connection came up in time",
-  LOADING: "it loads its data",
-  MASTERDOWN: "it is a replica that has lost its primary",
-  MISCONF: "it cannot write to its disk, and takes no changes",
-  NOAUTH: "it wants a password, and has got none",
-  NOPERM: "the user may not run a command that is needed",
-  NOREPLICAS: "it has lost its replicas, and takes no changes",
-  NO_PRIMARY: "the Sentinels know no primary of that name",
-  NO_SENTINEL: "no Sentinel can be asked for the primary",
-  OOM: "it is at its memory limit, and takes nothing new",
-  PROTOCOL: "what answers there is not Redis, or wants TLS",
-  READONLY: "it is a replica, and takes no changes",
-  SELECT_REFUSED: `it refuses to select the database in the URL. ${DATABASE_ADVICE}`,
-  TIMEOUT: "it does not answer in time",
-  TRYAGAIN: "a slot of the cluster is being moved",
-  WRONGPASS: "it refuses the user or the password",
+  BUSY: "Redis is blocked by a long-running script. Wait for it, or stop it with SCRIPT KILL",
+  CLOSED: "the connection to Redis was closed",
+  CLUSTERDOWN: "some slots of the Redis cluster are not served by any node. Check CLUSTER INFO",
+  DEPOSED:
+    "this Redis node has an outdated revocation log, because another node replaced it as " +
+    "primary. Shut it down, or make it a replica",
+  ECONNREFUSED: "the connection was refused. Check that Redis is running at the configured address",
+  ECONNRESET: "the connection to Redis was reset",
+  ENOTFOUND: "the host name in the Redis URL cannot be resolved",
+  ETIMEDOUT: "the connection to Redis timed out. Check the address and the network",
+  LOADING: "Redis is still loading its data into memory",
+  MASTERDOWN: "this Redis node is a replica that has lost the connection to its primary",
+  MISCONF: "Redis rejects writes because it cannot save to disk. Check its free disk space",
+  NOAUTH: "Redis requires a password, but none is configured. Set COATCHECK_REDIS_PASSWORD_FILE",
+  NOPERM: "the Redis user lacks a required ACL permission. Grant it with ACL SETUSER",
+  NOREPLICAS:
+    "fewer Redis replicas follow the primary than min-replicas-to-write requires. Check " +
+    "the Redis replicas",
+  NO_PRIMARY: "the Sentinels do not know the primary that the Redis URL names. Check that name",
+  NO_SENTINEL: "none of the Sentinels in the Redis URL can be reached",
+  OOM: "Redis has reached its memory limit and rejects new data. Raise maxmemory",
+  PROTOCOL: "the server is not Redis, or it requires TLS. Check the port, or use rediss://",
+  READONLY:
+    "this Redis node is a read-only replica. Unless a failover is in progress, point the " +
+    "Redis URL at the primary",
+  SELECT_REFUSED: `Redis refuses to select the database in the URL. ${DATABASE_ADVICE}`,
+  TIMEOUT: "Redis did not reply in time. Check its load and the network",
+  TRYAGAIN: "a slot of the Redis cluster is moving to another node",
+  WRONGPASS: "Redis rejected the user name or password. Check the Redis URL and the password file",
 };
 
 /** Names the reason of a failure in one word: a code, and nothing of hosts, arguments or passwords. */
@@ -85,5 +91,8 @@ function codeIn(message: string): string | undefined {
 /** Says what a reason means, as the rest of a sentence about Redis. */
 export function meaningOf(reason: string): string {
   const isTls = /CERT|SIGNATURE|TLS|SSL/.test(reason);
-  return MEANINGS[reason] ?? (isTls ? "its certificate is not accepted" : "it cannot be used");
+  const fallback = isTls
+    ? "the TLS handshake with Redis failed. Check its certificate and COATCHECK_REDIS_CA"
+    : "a connection or command to Redis failed. Check the network and the Redis log";
+  return MEANINGS[reason] ?? fallback;
 }

@@ -8,10 +8,18 @@ const GATHERING_MS = 200;
 /** The findings of pulls about the history of a log that an operator should know. */
 const MEANINGS: Readonly<Record<string, string>> = {
   elsewhere:
-    "Redis has nothing of the log that this replica followed: it lost its data, or is the wrong one",
-  restored: "Redis has older data than before: what came after it is lost",
-  returned: "Redis is the one that this replica followed before it was led to another",
-  unfollowed: "No replica has followed the log until now: caches ask again for what they keep",
+    "Redis no longer has the revocation log that this authority instance was reading. " +
+    "Either Redis lost its data, or the Redis URL now leads to the wrong server",
+  restored:
+    "Redis went back to older data, as after a restore from a backup. Later sessions and " +
+    "revocations are lost, so repeat any revocations that were not replayed",
+  returned:
+    "This authority instance is connected to its original Redis server again, after " +
+    "using a different one. Sessions written to the other server are missing here",
+  unfollowed:
+    "No authority instance was reading the revocation log, so a Redis restore cannot be " +
+    "ruled out and clients will revalidate their cached sessions. This is normal when " +
+    "the first instance starts",
 };
 
 /** The number of events that a history had lost, and of those that had to be replayed. */
@@ -70,7 +78,9 @@ export class HistoryReport {
       this.#logged = this.#total;
       this.#log.warn(
         { lost, said: replayed },
-        "Redis had lost the latest revocations: they were said again",
+        "Redis lost recent revocations in a failover or restore, and this authority instance " +
+          "reapplied those that it remembers. The field 'lost' counts the missing events, and " +
+          "'said' counts those that it had to write again",
       );
     }
   }

@@ -47,7 +47,7 @@ export interface KeySpace {
 export function createKeySpace(namespace: string): KeySpace {
   if (/[{}\s]/.test(namespace)) {
     throw new Error(
-      `Cannot use the key namespace ${JSON.stringify(namespace)}: it must have no braces and no spaces`,
+      `Cannot use the key namespace ${JSON.stringify(namespace)}: it must not contain braces or whitespace`,
     );
   }
   const prefixes = HASH_TAGS.map((tag) => `${namespace}{${tag}}:`);

@@ -202,12 +202,12 @@ function logState(log: Log, { trouble, troubledMs, isRepeat, changesUntold }: Re
   const unlogged = changesUntold === 0 ? {} : { changesUntold };
   const forMs = Math.round(troubledMs);
   if (trouble === undefined) {
-    log.info({ afterMs: forMs, ...unlogged }, "Redis serves every partition");
+    log.info({ afterMs: forMs, ...unlogged }, "Redis is available for all partitions");
     return;
   }
   const meaning = trouble.split(", ").map(meaningOf).join("; ");
   log.warn(
     { reason: trouble, forMs, ...unlogged },
-    `Redis ${isRepeat ? "still does not serve" : "does not serve"} as it should: ${meaning}`,
+    `Requests to Redis are ${isRepeat ? "still failing" : "failing"}: ${meaning}`,
   );
 }

@@ -109,5 +109,7 @@ export function encodeScope(scope: RevocationScope): object {
 
 /** The error of a reply whose status its script's header does not list. */
 export function unexpected(script: ScriptName, status: string): Error {
-  return new Error(`Cannot read the reply of ${script}: its status is ${JSON.stringify(status)}`);
+  return new Error(
+    `The Redis script ${script} returned the unknown status ${JSON.stringify(status)}`,
+  );
 }

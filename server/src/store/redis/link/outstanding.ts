@@ -90,7 +90,11 @@ export class Outstanding {
         },
         (error: unknown) => {
           this.#settle(call);
-          reject(error instanceof Error ? error : new Error("Redis failed"));
+          reject(
+            error instanceof Error
+              ? error
+              : new Error("A Redis command failed without an error message"),
+          );
         },
       );
     });

@@ -109,7 +109,10 @@ export class PartitionKnowledge {
   /** Takes in the envelope of a reply, at its receipt, and returns the script's own reply. */
   open(partition: number, envelope: Reply): Reply {
     if (!isEnvelope(envelope)) {
-      throw new TypeError("Cannot read a script's reply: it tells no time and no place");
+      throw new TypeError(
+        "Unexpected reply from a Redis script: expected a list that starts with the " +
+          "partition's time and revision",
+      );
     }
     const [nowMs, generation, sequence, reply = null, appended] = envelope;
     const { floor, log } = this.#of(partition);
@@ -198,7 +201,9 @@ export class PartitionKnowledge {
   #of(partition: number): Known {
     const known = this.#known[partition];
     if (known === undefined) {
-      throw new RangeError(`There is no partition ${partition}: 0 to ${PARTITION_COUNT - 1}`);
+      throw new RangeError(
+        `Partition ${partition} is out of range; expected 0 to ${PARTITION_COUNT - 1}`,
+      );
     }
     return known;
   }

@@ -59,12 +59,15 @@ export async function findDenial(query: PermissionQuery): Promise<Denial | undef
   let missing: readonly Need[];
   try {
     const nodes = primariesOf(client);
-    if (nodes.length === 0) throw new Error("Cannot check permissions: no primary is known");
+    if (nodes.length === 0)
+      throw new Error("Cannot check permissions: no primary of the Redis cluster is known yet");
     missing = (await Promise.all(nodes.map((node) => missingOn(node, keys, needs)))).flat();
   } catch (error) {
     if (replyCode(error) !== "NOPERM") throw error;
     // This may be a read-only user of the doctor. An authority without EVAL fails its pulls anyway.
-    const message = `cannot be checked without EVAL, which an authority needs. Run: ACL SETUSER ${user} +eval`;
+    const message =
+      "the Redis user's permissions cannot be checked without EVAL, which the authority " +
+      `also needs. Run: ACL SETUSER ${user} +eval`;
     return { names: "EVAL", isBlocking: false, message };
   }
   if (missing.length === 0) return undefined;
@@ -75,7 +78,9 @@ export async function findDenial(query: PermissionQuery): Promise<Denial | undef
   const names = [...new Set(missing.map(({ name }) => name))].join(", ");
   const rules = [...new Set(missing.map(({ rule }) => rule))].join(" ");
   const effect = isBlocking ? "the authority is not ready" : "only optional features are affected";
-  const message = `${names} denied, so ${effect}. Run on every Redis node: ACL SETUSER ${user} ${rules}`;
+  const message =
+    `the Redis user may not use ${names}, so ${effect}. Run on every Redis node: ACL ` +
+    `SETUSER ${user} ${rules}`;
   return { names, isBlocking, message };
 }
 

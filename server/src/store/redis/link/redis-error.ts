@@ -23,7 +23,14 @@ export class UnprovenError extends StoreUnavailableError {
   readonly code: string;
 
   constructor(attempt: string, code: "NOREPLICAS" | "TIMEOUT") {
-    super(`Cannot ${attempt}: Redis may have been replaced (${code})`, "unknown");
+    const cause =
+      code === "TIMEOUT"
+        ? "its replication state could not be read in time"
+        : "too few Redis replicas have confirmed that they follow it";
+    super(
+      `Cannot ${attempt}: the Redis primary may have been replaced, because ${cause} (${code})`,
+      "unknown",
+    );
     this.code = code;
   }
 }
@@ -115,18 +122,28 @@ export function toStoreError(attempt: string, error: unknown): Error {
   }
   const code = replyCode(error);
   if (code === "OOM") {
-    return new StoreFullError(`Cannot ${attempt}: Redis is at its memory limit`);
+    return new StoreFullError(`Cannot ${attempt}: Redis is at its memory limit; raise maxmemory`);
   }
   if (code === "CLOSED") {
-    return new HistoryChangedError(`Cannot ${attempt}: the history of the partition changed`, "no");
+    return new HistoryChangedError(
+      `Cannot ${attempt}: Redis restarted, failed over or lost data, and this instance ` +
+        "must first read the revocation log again",
+      "no",
+    );
   }
   if (code !== undefined) {
     const applied = isRefusal(code) ? "no" : "unknown";
-    return new StoreUnavailableError(`Cannot ${attempt}: Redis answered ${code}`, applied);
+    return new StoreUnavailableError(
+      `Cannot ${attempt}: Redis replied with the error ${code}`,
+      applied,
+    );
   }
   const message = driverMessage(error);
   if (message === "Command timed out") {
-    return new StoreUnavailableError(`Cannot ${attempt}: Redis did not answer in time`, "unknown");
+    return new StoreUnavailableError(
+      `Cannot ${attempt}: Redis did not reply within store_wait_max`,
+      "unknown",
+    );
   }
   return NEVER_SENT.some((part) => message.includes(part))
     ? notReady(attempt)
@@ -141,7 +158,8 @@ export function notReady(attempt: string): StoreUnavailableError {
 /** Makes the error of a call that was not sent, because others wait already. */
 export function silent(attempt: string): StoreUnavailableError {
   return new StoreUnavailableError(
-    `Cannot ${attempt}: Redis owes answers for longer than a call may wait`,
+    `Cannot ${attempt}: Redis has not replied to an earlier request within ` +
+      "store_wait_max; this request was not sent",
     "no",
   );
 }

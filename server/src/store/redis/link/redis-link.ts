@@ -294,7 +294,8 @@ export class RedisLink {
       }
     }
     throw new StoreUnavailableError(
-      `Cannot open partition ${partition}: the connection to Redis broke ${OPEN_ATTEMPTS_MAX} times`,
+      `Cannot verify the revocation log of partition ${partition}: a disconnect or ` +
+        `failover of Redis interrupted all ${OPEN_ATTEMPTS_MAX} attempts`,
       "no",
     );
   }

@@ -23,7 +23,7 @@ export class Rights {
       if (trouble !== undefined) {
         options.log.warn({ denied: this.#denial?.names }, `Redis permissions: ${trouble}`);
       } else if (!isFirst) {
-        options.log.info({}, "The user in Redis may do all that is needed");
+        options.log.info({}, "The Redis user now has every permission that Coatcheck uses");
       }
     });
   }

@@ -68,6 +68,8 @@ function decodeTarget(fields: ReadonlyMap<string, string>): EventTarget {
       return { kind: "all" };
     case undefined:
     default:
-      throw new TypeError(`Cannot read an event on ${JSON.stringify(on)}`);
+      throw new TypeError(
+        `An event in the revocation log has the unknown target type ${JSON.stringify(on)}`,
+      );
   }
 }

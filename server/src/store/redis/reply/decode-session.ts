@@ -49,7 +49,7 @@ const STATES = ["active", "revoked", "expired"] as const;
 export function decodeOutcome(code: number | undefined): ValidationOutcome {
   const outcome = OUTCOMES[code ?? -1];
   if (outcome === undefined) {
-    throw new TypeError(`Cannot read ${code} as an outcome`);
+    throw new TypeError(`A Redis script returned the unknown validation outcome ${code}`);
   }
   return outcome;
 }

@@ -14,7 +14,7 @@ export class ReplyList {
 
   constructor(reply: Reply | undefined) {
     if (!isList(reply)) {
-      throw new TypeError("Cannot read a script's reply: it is not a list");
+      throw new TypeError("Unexpected reply from a Redis script: expected a list");
     }
     this.#items = reply;
   }
@@ -56,7 +56,7 @@ function isList(reply: Reply | undefined): reply is readonly Reply[] {
 /** Reads a string reply as bytes. */
 export function toBytes(reply: Reply | undefined): Buffer {
   if (!Buffer.isBuffer(reply)) {
-    throw new TypeError("Cannot read a script's reply: it is not a string");
+    throw new TypeError("Unexpected reply from a Redis script: expected a string");
   }
   return reply;
 }
@@ -65,7 +65,9 @@ export function toBytes(reply: Reply | undefined): Buffer {
 export function toNumber(text: string): number {
   const value = Number(text);
   if (text === "" || !Number.isSafeInteger(value)) {
-    throw new TypeError(`Cannot read ${JSON.stringify(text)} as a whole number`);
+    throw new TypeError(
+      `Unexpected reply from a Redis script: expected an integer, got ${JSON.stringify(text)}`,
+    );
   }
   return value;
 }
@@ -89,7 +91,7 @@ export function decodeRevision(partition: number, text: string): Revision {
 export function readJsonFields(text: string): ReadonlyMap<string, string> {
   const fields: unknown = JSON.parse(text);
   if (typeof fields !== "object" || fields === null) {
-    throw new TypeError("Cannot read a script's reply: it is not an object");
+    throw new TypeError("Unexpected reply from a Redis script: expected a JSON object");
   }
   return new Map(Object.entries(fields).map(([name, value]) => [name, String(value)]));
 }

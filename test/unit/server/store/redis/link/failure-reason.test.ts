@@ -60,9 +60,15 @@ describe("the reason of a failure", () => {
     expect(failureReason(failure)).toBe(reason);
   });
 
-  it("has a meaning in words, whatever it is", () => {
-    expect(meaningOf("WRONGPASS")).toBe("it refuses the user or the password");
-    expect(meaningOf("SELF_SIGNED_CERT_IN_CHAIN")).toBe("its certificate is not accepted");
-    expect(meaningOf("EANYTHING")).toBe("it cannot be used");
+  it("has an explanation, even if the code is unknown", () => {
+    expect(meaningOf("WRONGPASS")).toBe(
+      "Redis rejected the user name or password. Check the Redis URL and the password file",
+    );
+    expect(meaningOf("SELF_SIGNED_CERT_IN_CHAIN")).toBe(
+      "the TLS handshake with Redis failed. Check its certificate and COATCHECK_REDIS_CA",
+    );
+    expect(meaningOf("EANYTHING")).toBe(
+      "a connection or command to Redis failed. Check the network and the Redis log",
+    );
   });
 });
