@@ -15,14 +15,14 @@ type Sums = Record<"acknowledged" | "lost" | "alive", number>;
 async function main([option, count = "100"]: readonly string[]): Promise<void> {
   const rounds = Number(count);
   if ((option ?? "--rounds") !== "--rounds" || !Number.isInteger(rounds) || rounds < 1) {
-    throw new RangeError("Usage: npm run bench:failover -- [--rounds <number from 1>]");
+    throw new RangeError("Usage: npm run bench:failover -- [--rounds <positive integer>]");
   }
   const survived: Round[] = [];
   const alone: Round[] = [];
   const interruption = new AbortController();
   process.once("SIGINT", () => {
     interruption.abort();
-    console.log("ends after this round");
+    console.log("Stopping after the current round");
   });
   const trio = await RedisTrio.start();
   try {
@@ -34,7 +34,7 @@ async function main([option, count = "100"]: readonly string[]): Promise<void> {
         const { acknowledged, lost, alive } = result.counts[promise];
         return `${promise} ${acknowledged}/${lost}/${alive}`;
       });
-      const stores = hasSurvivors ? "stores live on" : "stores end too";
+      const stores = hasSurvivors ? "stores survive " : "stores replaced";
       console.log(`round ${round} of ${rounds}  ${stores}  ${told.join("  ")}`);
     }
   } finally {
@@ -45,10 +45,10 @@ async function main([option, count = "100"]: readonly string[]): Promise<void> {
 
 function report(survived: readonly Round[], alone: readonly Round[]): void {
   const [living, ended] = [sumCounts(survived), sumCounts(alone)];
-  console.log("\n                          acknowledged  lost by Redis  alive afterwards");
+  console.log("\n                           acknowledged  lost by Redis  valid afterwards");
   for (const [title, sums] of [
-    ["stores live on", living],
-    ["stores end too", ended],
+    ["stores survive ", living],
+    ["stores replaced", ended],
   ] as const) {
     for (const promise of PROMISES) {
       const { acknowledged, lost, alive } = sums[promise];
@@ -68,17 +68,19 @@ function report(survived: readonly Round[], alone: readonly Round[]): void {
     late: sum(all, ({ late }) => late),
     lateMaxMs: Math.round(Math.max(0, ...all.map(({ lateMs }) => lateMs))),
   };
-  console.log(`lost events that a store said again: ${figures.saidAgain}`);
-  console.log(`"valid" from a store that knew better: ${figures.broken}`);
+  console.log(`Events that Redis lost and a store replayed: ${figures.saidAgain}`);
   console.log(
-    `"valid" from the other store: ${figures.late}, for ${figures.lateMaxMs} ms at the longest`,
+    `Ended tokens accepted before the failover, or by a store that knew they had ended: ${figures.broken}`,
+  );
+  console.log(
+    `Ended tokens accepted by a store that had not seen the lost event: ${figures.late}, for at most ${figures.lateMaxMs} ms`,
   );
   console.log(JSON.stringify(figures));
   const isKept =
     figures.broken === 0 &&
     PROMISES.every((promise) => living[promise].alive === 0) &&
     [living, ended].every(({ replicated }) => replicated.lost + replicated.alive === 0);
-  console.log(isKept ? "every promise was kept" : "a promise was BROKEN");
+  console.log(isKept ? "Passed: every guarantee held" : "FAILED: a guarantee was violated");
   process.exitCode = isKept ? 0 : 1;
 }
 

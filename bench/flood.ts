@@ -19,7 +19,11 @@ async function main(names: readonly string[]): Promise<void> {
     missed += findings.filter(({ isWithin }) => isWithin === false).length;
     print(formatFindings(findings));
   }
-  print(missed === 0 ? "every bound was kept\n" : `${String(missed)} bounds were missed\n`);
+  print(
+    missed === 0
+      ? "Passed: every measurement is within its limit\n"
+      : `FAILED: ${String(missed)} measurements are outside their limits\n`,
+  );
   process.exitCode = missed === 0 ? 0 : 1;
 }
 

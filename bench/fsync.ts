@@ -68,7 +68,8 @@ async function measure(setting: Setting): Promise<Rates> {
 
 /** Counts what kills lose. `always` may lose nothing. */
 async function killAll(kills: number): Promise<void> {
-  if (!Number.isInteger(kills) || kills < 1) throw new RangeError("--kills takes a number from 1");
+  if (!Number.isInteger(kills) || kills < 1)
+    throw new RangeError("--kills must be a positive integer");
   await withBusyDisk(async () => {
     for (const setting of SETTINGS) {
       const { acknowledged, lost } = await countKills(setting, kills);
@@ -84,7 +85,7 @@ async function killAll(kills: number): Promise<void> {
 
 function describe(lost: readonly number[]): string {
   const sum = lost.reduce((total, count) => total + count, 0);
-  return `${sum}, at most ${Math.max(...lost)} at once,`;
+  return `${sum}, at most ${Math.max(...lost)} in one kill,`;
 }
 
 async function openStore(redis: RedisServer): Promise<Store> {

@@ -9,11 +9,13 @@ const world = await startImportWorld();
 try {
   const startedMs = performance.now();
   const { atKill, records, exchanged, report } = await killAndResume(world, SESSIONS);
-  console.log(`Killed after ${atKill} of ${SESSIONS} sessions. The second run said:\n${report}`);
+  console.log(
+    `The importer was killed after ${atKill} of ${SESSIONS} sessions. Output of the second run:\n${report}`,
+  );
   console.log(
     `${records} records, one for each subject; ${exchanged} cookies, each exchanged once`,
   );
-  console.log(`${Math.round((performance.now() - startedMs) / 1000)} s in all`);
+  console.log(`${Math.round((performance.now() - startedMs) / 1000)} s in total`);
 } finally {
   await world.close();
 }

@@ -57,5 +57,5 @@ async function measure({ admin, createStore }: OwnRedis, given: Case): Promise<v
   printRow(name, listpack, encoding, await bytesOf("*}:s:*"), await bytesOf("*}:[sux]*"));
 }
 
-printRow("attributes", "setting", "encoding", "record, B", "in all, B");
+printRow("attributes", "setting", "encoding", "record (B)", "total (B)");
 for (const each of CASES) await withOwnRedis((redis) => measure(redis, each));

@@ -20,14 +20,14 @@ import { type Silence, watchSilence } from "./rivals/silence.js";
 /** The bound L, which is the authority's default, in ms. */
 const STALENESS_MAX_MS = 3_000;
 
-/** The exit code that tells a registry out of reach from a broken promise. */
+/** The exit code for a failed installation. It differs from the code for a violated guarantee. */
 const NOT_INSTALLED = 2;
 
 const ANSWERS = new Map<number | undefined, string>([
   [401, "logged out (401)"],
   [500, "an error (500)"],
   [503, "unavailable (503)"],
-  [undefined, "nothing within 10 s"],
+  [undefined, "no response in 10 s"],
 ]);
 
 type StoreOf = (contestant: Contestant) => string;
@@ -65,7 +65,11 @@ async function main(): Promise<void> {
       await compareSilence(storeOf, watchSeconds),
       await compareRaces(storeOf, races),
     ].every(Boolean);
-    console.log(isKept ? "\nCoatcheck kept its promise" : "\nCoatcheck BROKE its promise");
+    console.log(
+      isKept
+        ? "\nPassed: Coatcheck's guarantee held"
+        : "\nFAILED: Coatcheck's guarantee was violated",
+    );
     process.exitCode = isKept ? 0 : 1;
   } finally {
     await authority.child.kill();
@@ -77,19 +81,19 @@ function describeMachine(): string {
   const product = productOf(REDIS_PROGRAM);
   return [
     `${availableParallelism()} cores (${cpus()[0]?.model ?? "unknown"})`,
-    `load ${loadavg()[0]?.toFixed(1) ?? "unknown"} before the run`,
+    `load average ${loadavg()[0]?.toFixed(1) ?? "unknown"} before the run`,
     `Node ${process.versions.node}`,
     `${product?.name ?? REDIS_PROGRAM} ${product?.version ?? ""}`,
     ...installedVersions(),
   ].join(", ");
 }
 
-/** Cuts a process of each off, all at once. Returns false if Coatcheck accepted for too long. */
+/** Disconnects one process of each library. Returns false if Coatcheck accepted for too long. */
 async function compareSilence(storeOf: StoreOf, watchSeconds: number): Promise<boolean> {
   console.log(
-    `\nA process is cut off, and the user logs out at another; ${watchSeconds} s watched\n`,
+    `\nOne process loses its store, and the user logs out through another (observed for ${watchSeconds} s)\n`,
   );
-  printHeader("accepts the session for", "then answers");
+  printHeader("accepts the session for", "then returns");
   const silences = await Promise.all(
     SILENCED.map(async (each) => await watchSilence(each, storeOf(each), watchSeconds * 1_000)),
   );
@@ -104,10 +108,8 @@ async function compareSilence(storeOf: StoreOf, watchSeconds: number): Promise<b
 }
 
 function describeAccepted({ acceptedMs, isAccepted }: Silence, watchSeconds: number): string {
-  if (acceptedMs === undefined) return "not at all";
-  return isAccepted
-    ? `all of the ${watchSeconds} s, and on`
-    : `${(acceptedMs / 1_000).toFixed(1)} s`;
+  if (acceptedMs === undefined) return "never";
+  return isAccepted ? `the full ${watchSeconds} s` : `${(acceptedMs / 1_000).toFixed(1)} s`;
 }
 
 function describeAnswers({ afterwards }: Silence): string {
@@ -115,10 +117,12 @@ function describeAnswers({ afterwards }: Silence): string {
   return answers.length === 0 ? "" : answers.join(", ");
 }
 
-/** Runs the races of one after the other. Returns false if a session of Coatcheck lived on. */
+/** Runs the races for each library in turn. Returns false if a Coatcheck session survived. */
 async function compareRaces(storeOf: StoreOf, races: number): Promise<boolean> {
-  console.log(`\nA user logs out while slow requests are in flight; ${races} times each\n`);
-  printHeader("alive a second later", "in flight at the logout");
+  console.log(
+    `\nA user logs out while slow requests are in flight (${races} logouts per library)\n`,
+  );
+  printHeader("valid a second later", "in flight at the logout");
   let isKept = false;
   for (const contestant of RACERS) {
     const outcome = await runRaces(contestant, storeOf(contestant), races);
@@ -128,7 +132,7 @@ async function compareRaces(storeOf: StoreOf, races: number): Promise<boolean> {
   return isKept;
 }
 
-/** None in n says "below 3/n" at 95 %. */
+/** Zero failures in n trials bound the failure rate by 3/n, with 95% confidence. */
 function describeAlive({ alive, overlapped }: Races): string {
   return alive > 0 ? String(alive) : `0 (below ${((3 / overlapped) * 100).toFixed(2)} %)`;
 }

@@ -102,7 +102,9 @@ function prepareFolder(folder: string, mode: Result["mode"]): void {
   }
 }
 
-/** Runs a scenario in a child process, so that its heap or a crash cannot affect other scenarios. */
+/**
+ * Runs a scenario in a child process, so that its heap or a crash cannot affect other scenarios.
+ */
 async function attempt(order: Order, mode: Result["mode"], title: string): Promise<Result> {
   const { profileFolder } = order;
   if (profileFolder !== undefined) {

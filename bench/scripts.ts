@@ -54,7 +54,7 @@ async function main(): Promise<void> {
       await store.start();
       const sessions = await createSessions(store, bytes);
       print(
-        `sessions of ${String(bytes)} bytes         scripts   µs in all   µs an item   longest`,
+        `sessions of ${String(bytes)} bytes         scripts    total µs  µs per item   longest`,
       );
       for (const measured of measurements(sessions)) {
         print(await measure(admin, store, measured));

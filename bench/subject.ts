@@ -106,7 +106,7 @@ await withOwnRedis(async ({ admin, createStore }) => {
   }
 });
 
-printRow("median µs, by sessions", ...SIZES, "scripts", "ratio", "to");
+printRow("median µs, by sessions", ...SIZES, "scripts", "ratio", "baseline");
 for (const [call, baseline] of Object.entries(BASELINES)) {
   const largest = Math.max(...SIZES);
   const scripts = medianOf(call, largest, "scripts");

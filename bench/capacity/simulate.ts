@@ -1,11 +1,11 @@
 // A discrete-event simulation of revocation delivery from Redis through the instances to services.
-// docs/operations/capacity.md says what it has and what it leaves out.
+// docs/operations/capacity.md describes its assumptions.
 
 import { seededRandom } from "../../fixtures/seeded-random.js";
 
-/** The measured times that the tree is made of, in ms. */
+/** The measured costs that the simulation uses, in ms. */
 export interface Costs {
-  /** From the call to a lone watcher. */
+  /** The time from the call until a single watcher receives the event. */
   readonly alone: { readonly p50: number; readonly p99: number };
   readonly message: number;
   readonly receive: number;
@@ -19,7 +19,7 @@ export interface Tree {
   readonly services: number;
   readonly replicas: number;
   readonly revocationsPerSecond: number;
-  /** Of all services together. */
+  /** The total over all services. */
   readonly syncsPerSecond: number;
   /** True if the services of an instance share one process, as in the benchmark. */
   readonly isOneProcess: boolean;
@@ -30,7 +30,7 @@ const REVOCATIONS = 2_000;
 const Z_99 = 2.326;
 
 /**
- * Returns the time from each revocation's call to the last service, in ms, the same in each run.
+ * Returns the time from each revocation's call to the last service, in ms, deterministically.
  * Returns undefined if Syncs alone exceed the capacity of the instances.
  */
 export function simulate(tree: Tree, costs: Costs): number[] | undefined {
@@ -45,7 +45,7 @@ export function simulate(tree: Tree, costs: Costs): number[] | undefined {
   const replicas = Array.from({ length: tree.replicas }, () =>
     tell(calls, { tree, costs }, random),
   );
-  // The way to a lone watcher is log-normal, and has one message in it already.
+  // The delay to a single watcher is log-normal, and already includes one message.
   const sigma = Math.log(costs.alone.p99 / costs.alone.p50) / Z_99;
   return calls.map((calledMs, index) => {
     const normal = Math.sqrt(-2 * Math.log(1 - random())) * Math.cos(2 * Math.PI * random());
@@ -63,7 +63,7 @@ function tell(
   const streams = Math.ceil(tree.services / tree.replicas);
   const syncsPerSecond = tree.syncsPerSecond / tree.replicas;
   const told: number[] = [];
-  // Streams are served in turn, so a revocation is out once as many more messages were written.
+  // Streams are served in turn, so a revocation is delivered after one more message per stream.
   const outAfter: number[] = [];
   let [nowMs, readMs, written] = [0, 0, 0];
   let syncMs = gapMs(syncsPerSecond, random);

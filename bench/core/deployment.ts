@@ -37,14 +37,16 @@ export interface AuthorityOptions {
   readonly name?: string;
   readonly port?: number;
   readonly env?: Readonly<Record<string, string>>;
-  /** The configuration file, but for its limits. */
+  /** The content of the configuration file, except for `limits`. */
   readonly config?: object;
-  /** Over `PATIENT`; `undefined` is the shipped default. */
+  /** Overrides `PATIENT`. A value of `undefined` selects the product's default. */
   readonly limits?: Readonly<Record<string, string | number | undefined>>;
   readonly nodeArgs?: readonly string[];
 }
 
-/** Both guards stay on and cost what they cost, but a stall of the machine fails no run. */
+/**
+ * Both overload checks stay enabled, so their cost is measured, but a brief stall cannot trip them.
+ */
 const PATIENT = { store_wait_max: "10s", event_loop_delay_max: "1m" };
 
 /** Starts a compiled authority instance, which is stopped when the scenario ends. */
@@ -69,7 +71,7 @@ export async function startAuthority(
           `--cpu-prof-dir=${profileFolder}`,
           `--cpu-prof-name=${options.name ?? port}.cpuprofile`,
         ];
-  // The settings of whoever runs this would change what is measured.
+  // Settings from the user's environment would change the measurement.
   const inherited = Object.keys(process.env).filter((name) => /^(COATCHECK|OTEL)_/.test(name));
   const child = startBuilt(bench, "server/src/main.ts", {
     nodeArgs: [...profiling, ...(options.nodeArgs ?? [])],

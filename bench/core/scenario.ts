@@ -57,7 +57,9 @@ export interface Figure {
   readonly target?: Target;
 }
 
-/** The goal for a figure's median. An empty target lists the figure in the report without a goal. */
+/**
+ * The goal for a figure's median. An empty target lists the figure in the report without a goal.
+ */
 export interface Target {
   readonly atLeast?: number;
   readonly atMost?: number;

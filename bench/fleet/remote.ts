@@ -6,7 +6,7 @@ import type { Answer, Calls } from "./processes/answer-calls.js";
 /** The longest that a call may take, in ms: a process that hangs fails the run. */
 const CALL_MS_MAX = 300_000;
 
-/** A process of the folder `processes`. It takes one call at a time. */
+/** A child process that runs a module from `processes/`. It handles one call at a time. */
 interface Remote<Offered extends Calls> {
   readonly child: Child;
   call<Name extends keyof Offered & string>(
@@ -15,7 +15,7 @@ interface Remote<Offered extends Calls> {
   ): Promise<Awaited<ReturnType<Offered[Name]>>>;
 }
 
-/** Starts one, which ends with the scenario at the latest. Its calls reject if it ends. */
+/** Starts a child process that is stopped with the scenario. Calls reject if it exits. */
 export async function startRemote<Offered extends Calls>(
   bench: Bench,
   file: string,

@@ -6,10 +6,12 @@ import { createService } from "../../fixtures/services.js";
 import { type Seeded, TENANT } from "../core/seed.js";
 import { inLanes } from "./load.js";
 
-/** The largest allowed L, so that a stall cannot end a lease in scenarios that do not measure Syncs. */
+/**
+ * The largest allowed L, so that a stall cannot end a lease in scenarios that do not measure Syncs.
+ */
 export const LONGEST_BOUND = { COATCHECK_MAX_STALENESS: "60000" };
 
-/** Opens an SDK with patience for a busy machine, and waits until its memory may answer. */
+/** Opens a client with long timeouts for a busy machine, and waits until it can use its cache. */
 export async function openSdk(
   address: string,
   options: Partial<SessionClientOptions> = {},
@@ -19,12 +21,12 @@ export async function openSdk(
   return sdk;
 }
 
-/** True if the answer is "valid", of this very session. */
+/** True if the result is "valid" and belongs to the given session. */
 export function accepts(answer: Validation | undefined, { subject }: Seeded): boolean {
   return answer?.kind === "valid" && answer.session.subject === subject;
 }
 
-/** Brings sessions into an SDK's memory. Throws unless it answers for each from there. */
+/** Loads sessions into a client's cache. Throws unless all of them are then cached. */
 export async function fill(sdk: SessionClient, sessions: readonly Seeded[]): Promise<void> {
   await inLanes({ count: sessions.length, width: 256 }, (i) => sdk.validate(sessions[i]?.token));
   const missing = sessions.filter((session) => !accepts(sdk.peek(session.token), session));

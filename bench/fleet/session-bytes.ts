@@ -8,17 +8,17 @@ import type { Bench } from "../core/scenario.js";
 import { inLanes } from "./load.js";
 import { LONGEST_BOUND, openSdk } from "./sdk.js";
 
-/** The bytes of Redis for each session. */
+/** The Redis memory per session, in bytes. */
 export interface SessionBytes {
-  /** The growth of `used_memory`: every record, and the tables of keys. */
+  /** The growth of `used_memory`: every record, plus Redis's key tables. */
   readonly all: number;
-  /** The part of it that is the audit trail, which has a bound of its own, by MEMORY USAGE. */
+  /** The audit trail's share of `all`, from MEMORY USAGE. The trail has its own size limit. */
   readonly audit: number;
 }
 
 /**
  * Creates sessions with an SDK, each of a subject of its own, in a deployment that does nothing
- * else. Returns the function that weighs them, which throws unless all are still there.
+ * else. Returns a function that measures their memory, and throws if any is missing.
  */
 export async function storeSessions(
   bench: Bench,
@@ -31,14 +31,14 @@ export async function storeSessions(
   const { address } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
   const sdk = await openSdk(address);
   bench.defer(() => sdk.close());
-  // The first loads the script.
+  // The first creation loads the script into Redis, so measure after it.
   await sdk.create({ subject: "first" });
   const empty = await usedBytes(admin);
   await inLanes({ count, width: 32 }, (index) =>
     sdk.create({ subject: `user-${index}`, clientId: "web", ...facts }),
   );
   return async () => {
-    // A scan also removes the keys that have expired, which Redis does by itself only by and by.
+    // A scan also removes expired keys, which Redis otherwise deletes only gradually.
     assert.equal(
       (await scan(admin, "*}:s:*")).length,
       count + 1,

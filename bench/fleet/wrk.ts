@@ -9,9 +9,9 @@ import type { Bench } from "../core/scenario.js";
 interface Requests {
   readonly method: "GET" | "POST";
   readonly url: string;
-  /** Sent in turn. */
+  /** The cookies that the requests use in turn. */
   readonly cookies: readonly string[];
-  /** Further flags of wrk, which win over the usual ones. */
+  /** Additional wrk flags, which override the defaults. */
   readonly flags?: readonly string[];
 }
 
@@ -23,7 +23,9 @@ export interface Served {
   readonly p99Ms: number;
 }
 
-/** Sends requests over 50 connections for 2 s. Throws if any failed or had a status from 400 on. */
+/**
+ * Sends requests over 50 connections for 2 s. Throws if any failed or had a status of 400 or above.
+ */
 export async function runWrk(
   bench: Bench,
   { method, url, cookies, flags = [] }: Requests,

@@ -27,7 +27,7 @@ type Findings = Awaited<ReturnType<Scenario["run"]>>;
 /** One auditor, then four. */
 export const AUDIT_READERS: readonly Scenario[] = [1, 4].map((auditors) => ({
   name: `audit-readers-${String(auditors)}`,
-  description: `${String(auditors)} read a half-full audit trail for a tenant that is not in it`,
+  description: `${String(auditors)} auditor(s) search a half-full audit trail for a tenant that is not in it`,
   run: async () => await run(auditors),
 }));
 

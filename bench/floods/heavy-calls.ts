@@ -90,9 +90,13 @@ function touches({ tokens, sessionIds }: Prepared): HeavyCall {
 /** The floods of heavy calls, in plaintext and over TLS. */
 export const HEAVY_CALLS: readonly Scenario[] = [false, true].flatMap((tls) =>
   [
-    { name: "batches", description: "200 batches of 256 sessions of 8 KiB at once", make: batches },
-    { name: "lists", description: "64 pages of 500 sessions of 8 KiB at once", make: lists },
-    { name: "touches", description: "200 times 1,000 uses at once", make: touches },
+    {
+      name: "batches",
+      description: "200 concurrent batches of 256 sessions of 8 KiB",
+      make: batches,
+    },
+    { name: "lists", description: "64 concurrent pages of 500 sessions of 8 KiB", make: lists },
+    { name: "touches", description: "200 concurrent calls with 1,000 touches each", make: touches },
   ].map(({ name, description, make }) => ({
     name: `${name}${tls ? "-tls" : ""}`,
     description,
@@ -176,7 +180,9 @@ async function prepare(api: SessionApi): Promise<Prepared> {
   return { tokens, sessionIds };
 }
 
-/** Keeps the calls outstanding for the time of the flood; returns how many were served, and sent. */
+/**
+ * Keeps the calls outstanding for the time of the flood; returns how many were served, and sent.
+ */
 async function send(
   connections: readonly ClientHttp2Session[],
   { path, outstanding, message }: HeavyCall,
@@ -294,7 +300,7 @@ async function measure(
     },
     {
       name: "RSS",
-      value: `${String(before)} MiB before, ${String(peak)} at its peak, at most ${String(before + GROWTH_MAX_MIB)}`,
+      value: `${String(before)} MiB before, ${String(peak)} at the peak, limit ${String(before + GROWTH_MAX_MIB)}`,
       isWithin: peak <= before + GROWTH_MAX_MIB,
     },
   ];

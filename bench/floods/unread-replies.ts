@@ -39,7 +39,7 @@ const ALIVE_SHARE = 0.98;
 export const UNREAD_REPLIES = [false, true].flatMap((tls) => [
   {
     name: `unread-replies${tls ? "-tls" : ""}`,
-    description: `${String(BATCHES)} batches with replies of 2 MB that nobody reads`,
+    description: `${String(BATCHES)} batches whose 2 MB responses are never read`,
     run: async () => await runFlood(tls, sendBatches),
   },
   {
@@ -133,7 +133,7 @@ async function measure(
     { name: "RSS before", value: `${String(before)} MiB`, isWithin: undefined },
     {
       name: "RSS peak",
-      value: `${String(peak)} MiB, at most ${String(before + GROWTH_MAX_MIB)}`,
+      value: `${String(peak)} MiB, limit ${String(before + GROWTH_MAX_MIB)}`,
       isWithin: peak <= before + GROWTH_MAX_MIB,
     },
     { name: "RSS after", value: `${String(residentMiB(child))} MiB`, isWithin: undefined },

@@ -10,7 +10,7 @@ import { GetStatsRequest, type GetStatsResponse, ValidationOutcome } from "@coat
 /** Counts by name: each outcome of validations (`VALID`, …), `created`, `events` and `watchers`. */
 export type Counts = Readonly<Record<string, number>>;
 
-/** The name of an outcome, as the contract spells it. */
+/** The name of an outcome, as the .proto file spells it. */
 export function outcomeName(outcome: ValidationOutcome): string {
   return Object.entries(ValidationOutcome).find(([, code]) => code === outcome)?.[0] ?? "UNKNOWN";
 }
@@ -44,7 +44,7 @@ interface Observed {
   readonly after: Counts;
   /** The rise that the generator's successful calls should have caused. */
   readonly expected: Counts;
-  /** True if calls failed, which the authority may have counted all the same. */
+  /** True if calls failed, which the authority may still have counted. */
   readonly hasFailures?: boolean;
   /** True if other clients use the authority too, so that any counter may rise by more. */
   readonly isShared?: boolean;
@@ -72,7 +72,10 @@ export function checkOutcomes({
   }
 }
 
-/** Throws if ghz sent a request twice. A repeated mutation changes nothing, but the counters may count it. */
+/**
+ * Throws if ghz sent a request twice. A repeated mutation changes nothing, but the counters may
+ * count it.
+ */
 export function checkNoRepeats(calls: number, requests: number): void {
   if (calls > requests) {
     throw new Error(
@@ -81,7 +84,9 @@ export function checkNoRepeats(calls: number, requests: number): void {
   }
 }
 
-/** Throws unless some calls ended with the expected status and, except in an overload test, all did. */
+/**
+ * Throws unless some calls ended with the expected status and, except in an overload test, all did.
+ */
 export function checkStatuses(
   { statuses, errors = {} }: { readonly statuses: Counts; readonly errors?: Counts },
   expected: string,

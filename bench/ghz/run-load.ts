@@ -26,15 +26,15 @@ const SAMPLE_TOKENS = 8;
 const WATCHERS_POLL_MS = 250;
 
 interface RunOptions {
-  /** Flags for each ghz. */
+  /** Flags for each ghz process. */
   readonly flags?: readonly string[];
   /** Every authority instance behind the target. @default the target is a single instance */
   readonly replicas?: readonly Connection[] | undefined;
-  /** True if others use the authority too. */
+  /** True if other clients use the authority too. */
   readonly isShared?: boolean;
 }
 
-/** Runs a seeded load and returns each part's report. Throws unless it had the effect it should. */
+/** Runs a seeded load and returns each part's report. Throws if the counters do not match. */
 export async function runLoad(
   site: Site,
   load: string,
@@ -83,7 +83,9 @@ function readTokens(dataPath: string): string[] {
   return readFileSync(dataPath, "utf8").match(/(?<="token": ?")[^"]*/g) ?? [];
 }
 
-/** Validates a few tokens first, because other clients' calls could hide bad tokens in the counters. */
+/**
+ * Validates a few tokens first, because other clients' calls could hide bad tokens in the counters.
+ */
 async function checkSample({ connection, tenantId }: Site, dataPath: string): Promise<void> {
   const tokens = readTokens(dataPath);
   const validate = connection.sessions.validateSession.bind(connection.sessions);

@@ -88,16 +88,16 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   },
 };
 
-/** The loads of the kit. */
+/** The names of all workloads. */
 export const LOAD_NAMES = [...Object.keys(WORKLOADS), "mixed"];
 
-/** The share of one ghz process in a load. */
+/** The part of a workload that one ghz process sends. */
 export interface Part extends Workload {
   readonly name: string;
   readonly config: { readonly total?: number };
 }
 
-/** Lists the parts of a load. One ghz calls one method, so `mixed` has several. */
+/** Lists the parts of a load. A ghz process calls one method, so `mixed` has several. */
 export function partsOf(load: string): Part[] {
   const overrides = load === "mixed" ? readConfig(load) : { [load]: {} };
   return Object.entries(overrides).map(([name, override]: [string, object]) => {

@@ -65,7 +65,7 @@ export async function countKills(appendfsync: string, kills: number): Promise<Ki
   const progress = setInterval(() => {
     const seconds = (performance.now() - startedAtMs) / 1_000;
     console.log(
-      `${appendfsync}: ${done} of ${kills} kills after ${seconds.toFixed(0)} s, ${lost.length} lost any`,
+      `${appendfsync}: ${done} of ${kills} kills after ${seconds.toFixed(0)} s, of which ${lost.length} lost revocations`,
     );
   }, PROGRESS_INTERVAL_MS);
   try {
@@ -77,7 +77,9 @@ export async function countKills(appendfsync: string, kills: number): Promise<Ki
             begun += 1;
             const killed = await killOnce(redis);
             if (killed.acknowledged === 0) {
-              console.log(`${appendfsync}: a Redis acknowledged nothing for a minute, not counted`);
+              console.log(
+                `${appendfsync}: a Redis process acknowledged no revocation for a minute, so this kill is not counted`,
+              );
               begun -= 1;
               continue;
             }

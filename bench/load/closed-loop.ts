@@ -4,7 +4,7 @@ import { LeanConnection } from "./lean-connection.js";
 import type { Requests } from "./requests.js";
 import type { Stage } from "./stage.js";
 
-/** Both as under ghz. */
+/** The number of connections and the deadline are the same as in the ghz runs. */
 const CONNECTIONS_EACH = 4;
 const DEADLINE_MS = 20_000;
 
@@ -16,7 +16,7 @@ interface ClosedLoop {
 }
 
 /**
- * Keeps a number of calls under way, to the addresses in turn as a list target does, and counts
+ * Keeps a number of calls in flight, rotating through the addresses as the SDK does, and counts
  * their items. Throws if a call fails.
  */
 export async function closedLoop(

@@ -6,7 +6,7 @@ import type { Bench } from "../core/scenario.js";
 import type { Seeded } from "../core/seed.js";
 import { seedHotSet, type Stage } from "./stage.js";
 
-/** KEYS: the original, then the beginnings of the keys of records and of indexes. ARGV: id, digest, … */
+/** KEYS: the original, then the key prefixes of records and indexes. ARGV: id, digest, … */
 const COPY = `
 local token, family, created = unpack(redis.call('HMGET', KEYS[1], 'token', 'family', 'created'))
 for at = 1, #ARGV, 2 do

@@ -14,7 +14,10 @@ interface GhzRound extends Throughput {
   readonly p99: number;
 }
 
-/** The flag that ends a round. A quick one counts calls: a busy machine may make none in time. */
+/**
+ * The ghz flags for a round's length. A quick round has a fixed number of calls, because a busy
+ * machine may complete none in a short time.
+ */
 export function lengthFlags(bench: Bench, round: { isWarmUp: boolean }): string[] {
   return bench.quick
     ? ["--duration=0s", "--total=100"]

@@ -3,12 +3,13 @@ import type { BenchRedis } from "../core/deployment.js";
 import { measure, type Throughput } from "../core/rounds.js";
 import type { ScriptCall } from "./script-calls.js";
 
-/** Deep enough that Redis never waits for the generator. */
+/** A pipeline deep enough that Redis never waits for the generator. */
 const PIPELINED = ["-c", "4", "-P", "32"];
 
 /**
- * Replays a call with redis-benchmark until about `tokens` were asked. Figures are for one token;
- * `scriptUs` is by `INFO commandstats`. Throws if a call failed, or the answer is no longer VALID.
+ * Replays a call with redis-benchmark until about `tokens` were validated. Figures are for one
+ * token; `scriptUs` comes from `INFO commandstats`. Throws if a call failed, or the result is no
+ * longer VALID.
  */
 export async function replay(
   redis: BenchRedis,
@@ -44,7 +45,7 @@ export async function replay(
     "i",
   );
   const [, us] = stats.exec(await redis.admin.info("commandstats")) ?? [];
-  // Only a VALID answer carries the session, and with it the subject.
+  // Only a VALID result carries the session, and with it the subject.
   const reply = String(await redis.admin.call(command, ...args));
   if (us === undefined || !sessions.every(({ subject }) => reply.includes(subject))) {
     throw new Error(

@@ -15,7 +15,7 @@ import type { Stage } from "./stage.js";
  * authority, so the benchmark follows the store when that changes.
  */
 
-/** A call of a script, and the sessions that it asks about. */
+/** A call of a script, and the sessions that it validates. */
 export interface ScriptCall extends Sent {
   readonly sessions: readonly Seeded[];
 }
@@ -46,8 +46,8 @@ export async function captureValidation(
 }
 
 /**
- * Loads the baseline of a single validation: its first read of the record and its first of the head,
- * word for word, and no decision. It returns the field that has the session's facts.
+ * Loads the baseline of a single validation: its first read of the record and its first of the
+ * head, unchanged, without any checks. It returns the field that has the session data.
  */
 export async function bareReadsOf(
   { admin }: BenchRedis,
@@ -81,7 +81,10 @@ function inLua(words: readonly string[], key: string): string {
     .join(", ")})`;
 }
 
-/** Loads the unchanged source of a script as the body of a Redis Function, and returns the same call of that. */
+/**
+ * Loads the unchanged source of a script as the body of a Redis Function, and returns the
+ * equivalent function call.
+ */
 export async function asFunction({ admin }: BenchRedis, script: ScriptCall): Promise<ScriptCall> {
   const [, sha, ...rest] = script.words;
   const source = SCRIPT_NAMES.map((name) => loadScript(name)).find(

@@ -56,7 +56,7 @@ export async function seedHotSet(bench: Bench, { address }: Stage): Promise<Seed
   return await seedSessions(address, bench.quick ? 100 : 1_000);
 }
 
-/** The length of a round in seconds. A warm-up is long enough for the compiler to settle. */
+/** The length of a round in seconds. A warm-up is long enough for V8 to optimize the hot code. */
 export function roundSeconds(bench: Bench, { isWarmUp }: { isWarmUp: boolean }): number {
   if (bench.quick) return 0.3;
   return isWarmUp ? 4 : 2;

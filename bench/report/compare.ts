@@ -9,9 +9,9 @@ const NOISE = 0.08;
 const ROUNDS_MIN = 3;
 
 /**
- * Lists the figures that changed beyond the noise. A regression is a scenario that failed, or a ratio or target
- * that got worse or is gone. Absolute figures move with the machine, so they are only listed.
- * Throws if the two have no full run of a scenario in common.
+ * Lists the figures that changed beyond the noise. A regression is a scenario that failed, or a
+ * ratio or target that got worse or is gone. Absolute figures move with the machine, so they are
+ * only listed. Throws if the two have no full run of a scenario in common.
  */
 export function compare(before: Results, after: Results): { lines: string[]; regressions: number } {
   const lines: string[] = [];

@@ -36,7 +36,10 @@ export function readResults(folder: string): Results {
   return JSON.parse(readFileSync(path, "utf8"), (_key, value: unknown) => value ?? NaN) as Results;
 }
 
-/** Enters one result in a folder's `results.json`, and returns all. A failure keeps the figures that were there. */
+/**
+ * Saves one result in `results.json` and returns all results. If the run failed, the scenario's
+ * earlier figures are retained.
+ */
 export function recordResult(folder: string, name: string, result: Result): Results {
   const earlier = readResults(folder);
   const { failure } = result;

@@ -1,6 +1,8 @@
 import type { Figure, Table } from "../core/scenario.js";
 
-/** One row of a table, with a figure for each column. A figure that was not measured is undefined. */
+/**
+ * One row of a table, with a figure for each column. A figure that was not measured is undefined.
+ */
 export interface Row {
   readonly label: string;
   readonly cells: readonly (Figure | undefined)[];

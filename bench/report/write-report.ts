@@ -131,10 +131,9 @@ function formatCell(figure: Figure | undefined): string {
 function targetTable({ figures, mode }: Result): string[] {
   const rows = figures
     .filter(({ target }) => target !== undefined)
-    .map((figure) => [
-      figure.name,
-      formatFigure(figure),
-      mode === "full" ? formatVerdict(figure) || "None" : "Not checked",
-    ]);
+    .map((figure) => {
+      const verdict = mode === "full" ? formatVerdict(figure) : "Not checked";
+      return [figure.name, formatFigure(figure), verdict === "" ? "None" : verdict];
+    });
   return rows.length === 0 ? [] : [markdownTable(["Figure", "Result", "Target"], rows)];
 }

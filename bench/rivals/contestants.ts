@@ -40,7 +40,7 @@ export const RACERS: readonly Contestant[] = [
   BETTER_AUTH,
   EXPRESS_SESSION,
   {
-    title: "the same, where slow requests only read",
+    title: "the same, if slow requests only read",
     app: "express-session.mjs",
     variant: "reads-only",
   },

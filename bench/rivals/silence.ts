@@ -41,7 +41,7 @@ export async function watchSilence(
     // The second answer comes from the cache, where there is one.
     for (const visit of [1, 2]) {
       if (!(await cutOff.accepts(cookies))) {
-        throw new Error(`${contestant.title} refuses visit ${visit} of a user who is logged in`);
+        throw new Error(`${contestant.title} rejected request ${visit} of a logged-in user`);
       }
     }
     line.blackhole();

@@ -1,4 +1,4 @@
-// One service whose cache is empty: the time that it takes to fill it, and the memory.
+// A service with an empty cache. It measures the time and the memory needed to fill the cache.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -40,7 +40,7 @@ const calls = {
     return await timeEach(count, miss);
   },
   timeCreations: (count: number) => timeEach(count, () => sdk.create({ subject: randomUUID() })),
-  /** Returns the heap bytes of an entry, and of the session in it, which callers are handed. */
+  /** Returns the heap size in bytes of a cache entry, and of the session object within it. */
   async weigh() {
     const empty = await heapBytes();
     await fill(sdk, sessions);

@@ -1,4 +1,4 @@
-// One service that finds the same sessions in several ways, and checks each answer.
+// A service that looks up the same sessions in several ways and checks each result.
 
 import assert from "node:assert/strict";
 import { createHash, hash } from "node:crypto";
@@ -61,7 +61,7 @@ async function inFlight(lookUp: LookUp): Promise<void> {
 }
 
 const calls = {
-  /** Passes over all sessions again and again. Between passes the libraries do their own work. */
+  /** Looks up all sessions repeatedly, yielding between passes for background work. */
   async run(way: keyof typeof PASSES, ms: number) {
     const startMs = performance.now();
     let count = 0;

@@ -1,4 +1,4 @@
-// One service under a fixed load. A wrong answer ends the process.
+// One service under a fixed load. An incorrect result ends the process.
 
 import assert from "node:assert/strict";
 
@@ -17,7 +17,7 @@ const writer = await openSdk(address, { cacheEntriesMax: 500 });
 const reader = await openSdk(address, { cacheEntriesMax: 500 });
 const counts = { lives: 0, validations: 0, watchers: 0, unavailable: 0 };
 
-/** Validates until the answer is yes or no. A machine that stalls gives neither, which is not wrong. */
+/** Validates, and retries while the result is `unavailable`, which a stalled machine can cause. */
 async function ask(token: TokenLike): Promise<Validation> {
   return await eventually(async () => {
     const answer = await reader.validate(token);

@@ -13,11 +13,11 @@ import { accepts, fill, openSdk } from "../sdk.js";
 import { openStream } from "../streams.js";
 import { answerCalls } from "./answer-calls.js";
 
-/** The SDKs that have a session cached: a user reaches some services, and all hear of the logout. */
+/** The number of clients that cache a session. Every client receives its revocation. */
 const HOLDERS = 10;
 const PATIENCE = { intervalMs: 100, timeoutMs: 240_000 };
 
-/** The course of one revocation, by the clock that all processes share. */
+/** The arrival times of one revocation, on the clock that all processes share. */
 interface Arrivals {
   readonly session: Seeded;
   readonly heard: Set<number>;
@@ -58,31 +58,31 @@ async function addSdk(): Promise<void> {
 async function addStream(): Promise<void> {
   const watcher = size++;
   await openStream(address, (message) => {
-    // Streams are told of one revocation at a time.
+    // Raw streams receive one revocation at a time.
     const [next] = awaited.values();
     note(watcher, next && message.includes(next.session.sessionId) ? next : undefined);
   });
 }
 
 const calls = {
-  /** Adds watchers until there are so many, a few at a time: all at once would be a herd. */
+  /** Adds watchers up to the given total, a few at a time to avoid a connection storm. */
   async growTo(count: number) {
     await inLanes({ count: count - size, width: 20 }, kind === "sdk" ? addSdk : addStream);
     holders = new Set(sdks.filter((_sdk, index) => index % Math.ceil(size / HOLDERS) === 0));
     await calls.steady();
   },
-  /** Has some SDKs cache the sessions. */
+  /** Caches the sessions in some of the clients. */
   async hold(sessions: readonly Seeded[]) {
     for (const sdk of holders) await fill(sdk, sessions);
   },
-  /** Announces revocations. Any other ends the process. */
+  /** Registers the expected revocations. An unexpected revocation ends the process. */
   expect(sessions: readonly Seeded[]) {
     awaited.clear();
     for (const session of sessions) {
       awaited.set(session.sessionId, { session, heard: new Set(), firstMs: NaN, lastMs: NaN });
     }
   },
-  /** Waits until each watcher has heard of each, and returns when the first and the last did. */
+  /** Waits for every expected revocation, and returns its first and last arrival times. */
   async arrivals() {
     for (const [sessionId, { heard }] of awaited) {
       if (heard.size < size) await once(complete, sessionId);

@@ -117,7 +117,9 @@ export const scenario: Scenario = {
   },
 };
 
-/** Opens a stream to a bare server, and returns the function that times round trips on it, in ms. */
+/**
+ * Opens a stream to a bare server, and returns the function that times round trips on it, in ms.
+ */
 async function openEcho(
   bench: Bench,
   authority: string,

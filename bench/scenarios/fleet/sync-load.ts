@@ -9,7 +9,10 @@ import { MEMORY_FLAGS, readMemory } from "../../fleet/memory.js";
 import type { Watchers } from "../../fleet/processes/watchers.js";
 import { startRemote } from "../../fleet/remote.js";
 
-/** The bound L in ms. At the default of 3 s, 2,000 SDKs would be more than their one process can run. */
+/**
+ * The bound L in ms. At the default of 3 s, 2,000 SDKs would be more than their one process can
+ * run.
+ */
 const BOUND_MS = 10_000;
 
 export const scenario: Scenario = {

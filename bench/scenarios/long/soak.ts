@@ -12,7 +12,9 @@ import { type SessionBytes, storeSessions } from "../../fleet/session-bytes.js";
 import { fitSlope } from "../../fleet/slope.js";
 import { attributesOf, DEVICE } from "../../lib/own-redis.js";
 
-/** The share of readings that the fit ignores, while the instance collects five minutes of events. */
+/**
+ * The share of readings that the fit ignores, while the instance collects five minutes of events.
+ */
 const WARM_UP_SHARE = 1 / 2;
 /** The sessions that are created, rotated and revoked in a second. */
 const LIVES_PER_SECOND = 20;

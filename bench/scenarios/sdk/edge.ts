@@ -153,7 +153,10 @@ async function openSides(bench: Bench, users: number): Promise<Side[]> {
   return sides;
 }
 
-/** Starts an edge whose rule `payment` differs from `user` by its assertions alone, and fills it. */
+/**
+ * Starts an edge whose rule `payment` differs from `user` only by adding assertions, and fills its
+ * cache.
+ */
 async function openEdge(bench: Bench, users: number) {
   const redis = await startRedis(bench);
   const replica = await startAuthority(bench, redis, { env: bench.quick ? LONGEST_BOUND : {} });

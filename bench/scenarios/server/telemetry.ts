@@ -28,7 +28,7 @@ export const scenario: Scenario = {
         OTEL_TRACES_SAMPLER: "parentbased_traceidratio",
         // A quick run makes so few calls that a 1% sample could be empty.
         OTEL_TRACES_SAMPLER_ARG: bench.quick ? "0.5" : "0.01",
-        // A short delay exports most spans in the round that created them, so it bears their cost.
+        // Export soon, so that the cost of exporting a span falls in the round that created it.
         OTEL_BSP_SCHEDULE_DELAY: "500",
       },
     });
