@@ -100,14 +100,14 @@ async function listening(server: Server): Promise<string> {
 
 interface LoggingClient {
   readonly client: SessionClient;
-  /** The lines that it told the log of how revocations arrive. */
+  /** The log lines about losing and regaining the flow of revocations. */
   readonly lines: [message: string, fields: object][];
 }
 
 function connect(target: string, options: Partial<SessionClientOptions> = {}): LoggingClient {
   const lines: LoggingClient["lines"] = [];
   function note(message: string, fields: object = {}): void {
-    if (message.startsWith("revocations")) lines.push([message, fields]);
+    if (message.includes("revocations from the authority")) lines.push([message, fields]);
   }
   const client = createService(target, { ...options, logger: { info: note, warn: note } });
   closing.push(() => client.close());

@@ -38,13 +38,11 @@ export function readToken(given: unknown): string {
 export function readSessionId(given: unknown): string {
   const sessionId = readArgument(given, "sessionId", text);
   if (isSessionId(sessionId)) return sessionId;
-  const bound = "a session id: 00 to 0f and 22 of 0-9 A-Z a-z";
+  const bound = "a session id (24 letters and digits, starting with 00 to 0f)";
   throw new SessionAuthorityError({
     reason: "invalid-field",
     applied: "no",
-    message:
-      "Invalid session id: expected 24 characters (00 to 0f, then 22 letters or digits); " +
-      `received ${describeValue(sessionId)}`,
+    message: `Invalid session_id: expected ${bound}; received ${describeValue(sessionId)}`,
     metadata: new Map([
       ["field", "session_id"],
       ["bound", bound],
