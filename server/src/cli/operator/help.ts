@@ -35,7 +35,7 @@ function describeVariable(name: VariableName): string {
 }
 
 function withoutMarkdown(text: string): string {
-  return text.replace(/\[([^\]]+)\]\([^)]*\)/g, "$1").replaceAll("`", "");
+  return text.replace(/\[([^[\]]+)\]\([^()]*\)/g, "$1").replaceAll("`", "");
 }
 
 function wrap(text: string, indent: number): string {

@@ -226,7 +226,8 @@ describe("config check", () => {
 
   it("warns about a caller's tenant that is missing from the tenants section", async () => {
     const text = `${CALLERS}tenants: [{ id: acme, max_live_sessions: 10 }]\n`;
-    const doubt = 'callers[0].tenants has "acm", which no entry of tenants is called';
+    const doubt =
+      'callers[0].tenants has "acm", which is not listed in the tenants section; check its spelling';
 
     expect(await check(text)).toBe(0);
     expect(JSON.parse(stdout)).toMatchObject({ doubts: [doubt] });
@@ -241,7 +242,11 @@ describe("config check", () => {
 
     expect(await check(tenant("anonymous, web"))).toBe(0);
     expect(JSON.parse(stdout)).toMatchObject({
-      doubts: [expect.stringContaining('tenants[0].policies has "anonymous" and not "default"')],
+      doubts: [
+        expect.stringContaining(
+          'tenants[0].policies allows "anonymous" but not its login_policy "default"',
+        ),
+      ],
     });
     stdout = "";
     const text = `policies: { anonymous: { login_policy: web } }\n${tenant("anonymous, web")}`;
