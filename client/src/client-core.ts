@@ -28,7 +28,9 @@ import type { ValidateOptions } from "./validating/validate-options.js";
 import { createValidationCounters } from "./validating/validation-counters.js";
 import { Validator } from "./validating/validator.js";
 
-/** The parts of a client that all its tenants share: connections, stream, Sync and memory. */
+/**
+ * The state that all of a client's tenants share: connections, watch stream, Sync loop and cache.
+ */
 export class ClientCore {
   readonly watch: RevocationWatch;
   readonly validator: Validator;
@@ -93,7 +95,7 @@ export class ClientCore {
     return this.#closing !== undefined;
   }
 
-  /** Makes the common ground of the calls for one tenant. It holds nothing that has to be closed. */
+  /** Creates the helper for one tenant's calls. It holds no resources and needs no closing. */
   callsOf(tenantId: string): OwnCalls {
     return new OwnCalls({
       options: { ...this.#options, tenantId },
@@ -105,7 +107,10 @@ export class ClientCore {
     });
   }
 
-  /** Adds a listener, and returns the function that removes it. Ends are awaited while there is one. */
+  /**
+   * Adds an `onEnded` listener and returns its remover. Sessions are tracked only while there is a
+   * listener.
+   */
   onEnded(listener: (ended: EndedSession) => unknown): () => void {
     if (!this.isClosed) this.#ends.start();
     const remove = this.#endListeners.add(listener);
@@ -196,7 +201,7 @@ export class ClientCore {
   };
 }
 
-/** The options of a follower's request, which is no use. */
+/** Returns the options for revalidating a followed token, which must not count as activity. */
 function peekOf({ tenantId, minRevision }: FollowerState): ValidateOptions {
   return { tenantId, touch: false, ...(minRevision === undefined ? {} : { minRevision }) };
 }

@@ -208,7 +208,7 @@ export function createSessionClient(options: SessionClientOptions): SessionClien
   return new AuthorityClient(new ClientCore(resolved), resolved.tenantIds);
 }
 
-/** The calls for all tenants of a core, or for one of them. */
+/** The public client, scoped to all of the core's tenants or to one of them. */
 class AuthorityClient implements SessionClient {
   readonly #core: ClientCore;
   readonly #scope: TenantScope;
@@ -218,7 +218,7 @@ class AuthorityClient implements SessionClient {
     this.#scope = { tenantIds };
   }
 
-  /** The ground of a call for the only tenant. Throws where there are several. */
+  /** The call helper for the only tenant. Throws if the client serves several. */
   get #calls(): OwnCalls {
     return this.#core.callsOf(chooseTenant(this.#scope.tenantIds));
   }

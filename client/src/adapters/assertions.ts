@@ -39,7 +39,10 @@ export interface AssertionClaims {
   /** When the user last authenticated, if known. */
   readonly auth_time?: number;
   /** The party acting on the subject's behalf, if any (RFC 8693, section 4.1). */
-  readonly act?: { readonly sub: string };
+  readonly act?: {
+    /** The acting party. */
+    readonly sub: string;
+  };
   /** The session attributes that the edge's rule selects. */
   readonly attributes: Readonly<Record<string, string>>;
 }
@@ -102,9 +105,15 @@ const VERIFIER: Shape<VerifierOptions> = {
   clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
 };
 
-/** The least time between two fetches for an unknown key, which anybody can name, or after a failure, in ms. */
+/**
+ * The minimum delay before refetching the keys after a failure or for an unknown key id, which any
+ * sender can supply, in ms.
+ */
 const COOLDOWN_MS = 1_000;
-/** The time by which an assertion may be from the future before this clock counts as wrong, in ms. */
+/**
+ * How far in the future an assertion's issue time may be before this machine's clock counts as
+ * wrong, in ms.
+ */
 const SKEW_MAX_MS = 1_000;
 
 class KeysUnavailableError extends Error {}
@@ -125,7 +134,7 @@ export function createAssertionVerifier(
     issuer: name(options.issuer, "issuer"),
     audience: name(options.audience, "audience"),
     requiredClaims: ["iat", "exp", "sid"],
-    // The library compares whole seconds, so the expiry is checked below.
+    // jose compares whole seconds, so disable its expiry check and do a precise one below.
     currentDate: new Date(0),
   };
   return async (assertion) => {
@@ -161,7 +170,7 @@ function remoteKeys({
   const keys = createRemoteJWKSet(new URL(jwksUrl), {
     cacheMaxAge: keysMaxAgeMs,
     cooldownDuration: COOLDOWN_MS,
-    // The library pauses after a success alone.
+    // jose applies its cooldown only after a successful fetch, so add one for failures.
     [customFetch]: async (url, init) => {
       if (clock.monotonicMs() < failedAtMs + COOLDOWN_MS) throw new KeysUnavailableError();
       return await fetch(url, init);

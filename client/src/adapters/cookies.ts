@@ -1,4 +1,4 @@
-// The parts of the adapters, for code that reads and writes headers itself.
+// The adapters' building blocks, for code that handles the headers itself.
 export { CsrfTokens, isCrossOrigin } from "../web/csrf.js";
 export {
   type CookieKind,

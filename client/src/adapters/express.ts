@@ -85,7 +85,7 @@ export function coatcheck(
       if (refusal === undefined) next();
       else await refuse(refusal, request, response);
     }
-    // Express 4 does not look at the promise of a middleware.
+    // Express 4 ignores a promise that a middleware returns, so pass errors to `next`.
     return (request, response, next) => {
       pass(request as Request, response, next).catch(next);
     };

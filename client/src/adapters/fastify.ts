@@ -50,7 +50,7 @@ export function coatcheck(
       form: () => request.body,
     });
     visits.set(request, visit);
-    // Not in `onSend`: a stream of events is written past Fastify.
+    // `onSend` would miss event streams, which are written directly to the raw response.
     writeHeadersInTime(visit, reply.raw);
     return visit;
   }
@@ -62,7 +62,8 @@ export function coatcheck(
       const refusal = await refusalOf(visit, rule);
       if (refusal !== undefined) throw refusal;
       const met = rulesMet.get(request) ?? [];
-      // The plugin's own hook runs after the body, which a sender can hold back past a revocation.
+      // Recheck earlier rules after the body is read, because a sender can delay it past a
+      // revocation.
       if (rule === undefined) for (const early of met) await visit.coatcheck.require(early);
       else rulesMet.set(request, [...met, rule]);
     };
@@ -76,7 +77,7 @@ export function coatcheck(
 
   return Object.assign(plugin, {
     require: (rule?: Rule) => guard(readRule(rule)),
-    // The hook is for the routes of whoever registers the plugin.
+    // Apply the hook to the routes of the Fastify instance that registers the plugin.
     [Symbol.for("skip-override")]: true,
     [Symbol.for("fastify.display-name")]: "coatcheck",
   });

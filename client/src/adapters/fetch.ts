@@ -101,7 +101,8 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
         const refusal = await refusalOf(visit, rule);
         if (refusal === undefined) await next();
         else context.res = await onRefusal(refusal, request);
-        // Hono has caught what a handler threw. The outermost middleware answers it, once.
+        // Hono has already caught the handler's error. Only the outermost middleware responds to
+        // it.
         if (known === undefined && context.error instanceof SessionRefusal) {
           context.res?.headers.delete("content-length");
           context.res = await onRefusal(context.error, request);
@@ -109,7 +110,7 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
         return context.res ?? Response.error();
       }
       const response = await (known === undefined ? serve(request, answer) : answer(known));
-      // Hono would put the headers of the response before over those of this one.
+      // Clear `res` first, or Hono would copy the previous response's headers over the new ones.
       context.res = undefined;
       context.res = response;
     };
@@ -125,7 +126,9 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
   return Object.assign(guard(), { require: (rule?: Rule) => guard(readRule(rule)), wrap });
 }
 
-/** Opens the visit of a request, which ends with the body of the response that is delivered. */
+/**
+ * Checks a request with the gate. The request counts as ended when the response body has been sent.
+ */
 async function open(gate: SessionGate<Request>, request: Request) {
   let listeners: (() => void)[] | undefined = [];
   function end(): void {
@@ -145,14 +148,14 @@ async function open(gate: SessionGate<Request>, request: Request) {
     },
   });
   function deliver(response: Response): Response {
-    // The answer to a handshake cannot be copied.
+    // The response to a WebSocket handshake cannot be copied.
     if (response.status < 200) return response;
-    // A WebSocket outlives this answer of Hono's, so its handler has to close what it follows.
+    // A WebSocket outlives Hono's placeholder response, so its handler must close its own `follow`.
     const isUpgraded =
       request.headers.has("upgrade") && response.status === 200 && response.body === null;
     const mayFollow = visit.coatcheck.session !== undefined || listeners?.length !== 0;
     const copy = copyResponse(response, mayFollow && !isUpgraded ? end : undefined);
-    // Its body may be dropped unread.
+    // The body of a HEAD response may never be read, so end the request now.
     if (request.method === "HEAD") end();
     visit.writeHeaders(copy.headers);
     return copy;

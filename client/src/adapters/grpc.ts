@@ -129,7 +129,8 @@ export function coatcheck(
           onReceiveMetadata: (metadata, next) => {
             admit(metadata, next).catch(fail);
           },
-          // A handler of one message starts only now, which a caller can put off past a revocation.
+          // The handler of a single-message call starts only now, and a caller can delay that past
+          // a revocation, so validate again.
           onReceiveHalfClose: (next) => {
             if (requestStream || caller?.session === undefined) next();
             else
@@ -138,7 +139,7 @@ export function coatcheck(
                 .then(next)
                 .catch(fail);
           },
-          // It is called at every end of a call.
+          // grpc-js calls this whenever a call ends, not only on cancellation.
           onCancel: () => {
             ended.abort();
           },
@@ -147,7 +148,7 @@ export function coatcheck(
       sendMetadata: (metadata, next) => {
         next(withCookies(metadata));
       },
-      // A call that fails at once has no other headers than those of its status.
+      // A call that fails immediately sends only trailers, so the cookies go there.
       sendStatus: (answer, next) => {
         next({ ...answer, metadata: withCookies(answer.metadata ?? new Metadata()) });
       },
@@ -159,7 +160,7 @@ export function coatcheck(
 function readRules(rules: Required<GrpcOptions>["rules"]): Map<string, Rule | undefined> {
   const ruleOf = new Map<string, Rule | undefined>();
   for (const [path, rule] of Object.entries(rules)) {
-    // A rule under a name that no method has would protect nothing.
+    // Reject a malformed path, because its rule would match no method and protect nothing.
     if (!/^\/[\w.]+\/\w+$/.test(path))
       throw new InvalidArgumentError(
         "rules",

@@ -57,17 +57,19 @@ export function coatcheck(
       return undefined;
     },
     async upgrade(request, socket, rule = {}) {
-      // Node has stopped listening, and an error that nobody hears ends the process.
+      // Node removes its error listener on an upgrade, and an unhandled error would crash the
+      // process.
       socket.on("error", () => socket.destroy());
       try {
         const visit = await gate.open(describeRequest(request, socket));
-        // The answer is the WebSocket library's, so no cookie can be set from here on.
+        // The WebSocket library writes the response, so no cookie can be set after this point.
         visit.writeHeaders(new Headers());
         const refusal = await refusalOf(visit, rule);
         if (refusal === undefined) return visit.coatcheck;
         refuseHandshake(socket, refusal.status, refusal.headers);
       } catch (thrown) {
-        // No framework catches here, and a stranger's `Host` can make `tenantId` fail.
+        // No framework catches errors here, and an untrusted `Host` header can make `tenantId`
+        // throw.
         refuseHandshake(socket, 500, {});
         const error = errorClassOf(thrown);
         options?.logger?.warn(

@@ -1,14 +1,14 @@
 /**
- * A map that forgets its oldest entry instead of growing. Setting a key again
- * makes it the newest; so does `refresh`. Each entry that is forgotten is handed
- * to `onEvict`: a cache that forgets a revocation must remember that it did.
+ * A map with a fixed capacity that evicts its oldest entry. `set` and `refresh` make a key the
+ * newest. Evicted entries are passed to `onEvict`, because the cache has to compensate whenever it
+ * forgets a revocation.
  */
 export class BoundedMap<K, V> {
   readonly #entries = new Map<K, V>();
   readonly #capacity: number;
   readonly #onEvict: (value: V, key: K) => void;
 
-  /** Makes an empty map. With a capacity of 0, each entry that is set is evicted at once. */
+  /** Creates an empty map. With a capacity of 0, every entry is evicted as soon as it is set. */
   constructor(capacity: number, onEvict: (value: V, key: K) => void) {
     this.#capacity = capacity;
     this.#onEvict = onEvict;
@@ -28,7 +28,7 @@ export class BoundedMap<K, V> {
     if (this.#entries.size > this.#capacity) this.#evictOldest();
   }
 
-  /** Makes a key that is present the newest; does nothing if it is not. */
+  /** Marks an existing key as the newest. Does nothing if the key is absent. */
   refresh(key: K, value: V): void {
     if (this.#entries.delete(key)) this.#entries.set(key, value);
   }

@@ -1,6 +1,6 @@
 import { performance } from "node:perf_hooks";
 
-/** The longest delay of a timer, in ms: Node runs one with a longer delay at once. */
+/** The longest delay that Node's timers support, in ms. Node fires a longer timer immediately. */
 export const TIMER_MAX_MS = 2 ** 31 - 1;
 
 /** A timer that was started with {@link Clock.setTimer}. */

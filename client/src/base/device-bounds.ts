@@ -1,27 +1,27 @@
 import { cutText } from "./cut-text.js";
 
 /*
- * The bounds of what a browser says of itself. A user agent may be of any length, and a login
- * must not fail for it: its beginning is kept, and compared. An identifier is never cut,
- * because two that begin alike are two. Nor is an address: one that is too long, such as a
- * chain of proxies, is none.
+ * Size limits for the device data that a browser reports. A user agent can have any length and must
+ * not fail a login, so only its beginning is stored and compared. A device id is never truncated,
+ * because two different ids could share a prefix. An overlong IP address, such as a proxy chain, is
+ * dropped for the same reason.
  */
 
 const NAME_BYTES_MAX = 256;
 const USER_AGENT_BYTES_MAX = 512;
 const ADDRESS_BYTES_MAX = 64;
 
-/** Cuts the name of a device to what a session keeps of it. */
+/** Truncates a device name to the length that a session stores. */
 export function keptDeviceName(name: string): string {
   return cutText(name, NAME_BYTES_MAX);
 }
 
-/** Cuts a user agent to what a session keeps of it, and compares. */
+/** Truncates a user agent to the length that a session stores and compares. */
 export function keptUserAgent(userAgent: string): string {
   return cutText(userAgent, USER_AGENT_BYTES_MAX);
 }
 
-/** Returns what a session keeps of an address, and compares: all of it, or nothing. */
+/** Returns an IP address unchanged, or an empty string if it is too long to store. */
 export function keptAddress(address: string): string {
   const isKept =
     address.length <= ADDRESS_BYTES_MAX && Buffer.byteLength(address) <= ADDRESS_BYTES_MAX;

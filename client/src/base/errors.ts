@@ -174,7 +174,7 @@ export class SessionAuthorityError extends Error {
   }
 }
 
-/** Turns whatever was thrown into this library's error. */
+/** Wraps any thrown value in a `SessionAuthorityError`, unless it already is one. */
 export function toSessionAuthorityError(thrown: unknown): SessionAuthorityError {
   if (thrown instanceof SessionAuthorityError) return thrown;
   return new SessionAuthorityError({
@@ -186,8 +186,8 @@ export function toSessionAuthorityError(thrown: unknown): SessionAuthorityError 
 }
 
 /**
- * Names the class of what somebody else's code threw, for the log. Its message may hold anything,
- * a token too.
+ * Returns the class name of an error from application code, for logging. The error's message is not
+ * logged, because it could contain a token.
  */
 export function errorClassOf(thrown: unknown): string {
   try {
@@ -198,7 +198,7 @@ export function errorClassOf(thrown: unknown): string {
   }
 }
 
-/** Builds the error for a reply that cannot be understood: nothing may rest on such a reply. */
+/** Creates the error for a malformed response. No part of such a response may be used. */
 export function unusableReply(what: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "unusable-reply",

@@ -68,10 +68,10 @@ export interface RevocationEvent {
   readonly revokedAtMs: number | undefined;
 }
 
-/** The reason why a position could not be resumed. */
+/** Why the authority could not resume the log from the client's position. */
 export type ResetReason = "unspecified" | "too-old" | "history-forked";
 
-/** The revisions at which partitions go on after a position that could not be resumed. */
+/** The revisions at which partitions restart after the client's position could not be resumed. */
 export interface Reset {
   readonly at: readonly Revision[];
   readonly reason: ResetReason;
@@ -80,14 +80,17 @@ export interface Reset {
 /** A list of tenant ids, or `"*"` for all tenants. */
 export type Tenants = "*" | readonly string[];
 
-/** One message of the stream. Nothing in it proves that a cache is up to date. */
+/** One message of the watch stream. No stream message proves that the cache is up to date. */
 export type WatchMessage =
   | {
       readonly kind: "opened";
       readonly position: readonly Revision[];
       readonly deploymentId: string;
       readonly maxStalenessMs: number;
-      /** The tenants whose events the stream brings; undefined if the authority did not say. */
+      /**
+       * The tenants whose events the stream carries; undefined if the authority did not report
+       * them.
+       */
       readonly coverage?: Tenants | undefined;
     }
   | {
@@ -103,12 +106,17 @@ export type WatchMessage =
 export interface SyncReply {
   readonly ranges: readonly RevisionRange[];
   readonly events: readonly RevocationEvent[];
-  /** The heads, read after the request arrived. A partition that could not be read has none. */
+  /**
+   * The head of each partition's log, read after the request arrived. Unreadable partitions are
+   * omitted.
+   */
   readonly heads: readonly Revision[];
   readonly resets: readonly Reset[];
-  /** The staleness bound L that this answer grants, in ms. */
+  /** The staleness bound L that this response grants, in ms. */
   readonly maxStalenessMs: number;
   readonly deploymentId: string;
-  /** The tenants whose events it brings; undefined if the authority did not say. */
+  /**
+   * The tenants whose events the response includes; undefined if the authority did not report them.
+   */
   readonly coverage?: Tenants | undefined;
 }

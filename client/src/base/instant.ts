@@ -1,42 +1,44 @@
 import type { Clock } from "./clock.js";
 
 /**
- * A moment, on both clocks of this process.
+ * A point in time on both the monotonic clock and the wall clock.
  *
- * One clock is not enough. The monotonic clock of a suspended machine stands
- * still on some platforms (nodejs/node#47724), so a cache would wake up and
- * find everything as fresh as before; the wall clock may be stepped back. The
- * age is therefore the larger of the two, and a wall clock that went back
- * further than adjustments explain makes the instant worthless.
+ * Neither clock is enough by itself. On some platforms the monotonic clock stops while the machine
+ * is suspended (nodejs/node#47724), so cache entries would still look fresh after a resume. The
+ * wall clock can be set back. An age is therefore the larger of the two differences, and it is
+ * infinite if the wall clock went back by more than a normal adjustment.
  */
 export interface Instant {
   readonly monotonicMs: number;
   readonly wallMs: number;
 }
 
-/** The greatest step back of the wall clock that does not make an instant worthless, in ms. */
+/**
+ * The largest backward step of the wall clock that is tolerated, in ms. A larger one makes ages
+ * infinite.
+ */
 const WALL_STEP_BACK_MAX_MS = 250;
 
-/** Reads the present, on both clocks. */
+/** Reads the current time on both clocks. */
 export function instantOf(clock: Clock): Instant {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
-/** An instant that is written over, so that a long-lived record keeps no new object alive. */
+/** A mutable instant. Overwriting it avoids allocating a new object for a long-lived record. */
 export type MovingInstant = { -readonly [Name in keyof Instant]: Instant[Name] };
 
-/** Copies an instant. A spread would give the copy another shape, which slows `ageMs` for all. */
+/** Copies an instant. A spread would create another V8 object shape and slow down `ageMs`. */
 export function copyInstant({ monotonicMs, wallMs }: Instant): MovingInstant {
   return { monotonicMs, wallMs };
 }
 
-/** Writes one instant over another. */
+/** Overwrites a mutable instant with another time. */
 export function moveInstant(moving: MovingInstant, to: Instant): void {
   moving.monotonicMs = to.monotonicMs;
   moving.wallMs = to.wallMs;
 }
 
-/** Computes the ms since `sentAt`: never too few, and infinite if they cannot be known. */
+/** Returns an upper bound on the ms since `sentAt`, or Infinity if the wall clock jumped back. */
 export function ageMs(sentAt: Instant, now: Instant): number {
   const wallElapsedMs = now.wallMs - sentAt.wallMs;
   if (wallElapsedMs < -WALL_STEP_BACK_MAX_MS) return Number.POSITIVE_INFINITY;

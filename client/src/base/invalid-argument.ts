@@ -29,7 +29,7 @@ export class InvalidArgumentError extends TypeError {
   }
 }
 
-/** Creates an `InvalidArgumentError` whose message does not have the form "Invalid …: expected …". */
+/** Creates an `InvalidArgumentError` with a complete message of its own. */
 export function argumentError(option: string, message: string): InvalidArgumentError {
   const error = new InvalidArgumentError(option, "");
   error.message = message;

@@ -10,7 +10,7 @@ export interface Randomness {
   secret(): Buffer;
 }
 
-/** The randomness of this process. */
+/** The default source of randomness. */
 export const systemRandomness: Randomness = {
   fraction: () => Math.random(),
   requestId: () => randomUUID(),

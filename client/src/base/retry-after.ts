@@ -1,13 +1,12 @@
 import type { SessionAuthorityError } from "./errors.js";
 
 /**
- * The longest pause that this library keeps when the authority asks for one, in ms.
- * With a longer one, a client that misread one answer, or heard one from a replica
- * that is gone, would be silent for longer than any bound of its own.
+ * The longest retry delay that the SDK honours, in ms. Without this cap, one misread response, or
+ * one from an instance that has since stopped, could silence a client indefinitely.
  */
 export const RETRY_AFTER_MAX_MS = 5_000;
 
-/** Returns the pause that the authority asks for, in ms; 0 if it asks for none. */
+/** Returns the retry delay that the authority requested, capped, in ms; 0 if it requested none. */
 export function retryAfterMsOf(error: SessionAuthorityError): number {
   return Math.min(error.retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
 }

@@ -15,7 +15,7 @@ export interface Revision {
   readonly sequence: number;
 }
 
-/** A stretch of one partition's log without a hole. */
+/** A contiguous range of one partition's log. */
 export interface RevisionRange {
   readonly fromExclusive: Revision;
   readonly through: Revision;
@@ -26,7 +26,7 @@ export function compareRevisions(a: Revision, b: Revision): number {
   return a.generation === b.generation ? a.sequence - b.sequence : a.generation - b.generation;
 }
 
-/** True if two revisions are the same place of the same partition, or both are missing. */
+/** True if two revisions are equal, including their partition, or both are undefined. */
 export function isSameRevision(a: Revision | undefined, b: Revision | undefined): boolean {
   return (
     a?.partition === b?.partition && a?.generation === b?.generation && a?.sequence === b?.sequence
@@ -38,9 +38,10 @@ export function laterRevision(a: Revision | undefined, b: Revision): Revision {
   return a === undefined || compareRevisions(b, a) > 0 ? b : a;
 }
 
-/** Returns the partition that a session id names. The id has been parsed before. */
+/** Returns the partition that is encoded in a session id. The id must already be validated. */
 export function partitionOf(sessionId: string): number {
-  // Its second character is a hex digit, `0-9a-f`. Every hit asks, and `parseInt` is slow.
+  // The second character is the partition as a hex digit. This runs on every cache hit, and
+  // `parseInt` is slow.
   const code = sessionId.charCodeAt(1);
   return code < 0x61 ? code - 0x30 : code - 0x61 + 10;
 }

@@ -18,7 +18,7 @@ const IS_BASE62 = Array.from({ length: 128 }, (_, code) =>
   BASE62.includes(String.fromCharCode(code)),
 );
 const PARTITION_DIGITS = "0123456789abcdef";
-/** The ASCII codes at the corners of base62, which is `0-9A-Za-z`. */
+/** The ASCII codes of the range boundaries in the base62 alphabet, `0-9A-Za-z`. */
 const [ZERO, NINE, UPPER_A, UPPER_Z, LOWER_A] = [0x30, 0x39, 0x41, 0x5a, 0x61];
 
 /** The text that is shown instead of a token. */
@@ -93,8 +93,8 @@ export function sessionIdOf(token: string): string | undefined {
 }
 
 /**
- * Returns the session id that a token names, like `sessionIdOf`, but as a slice
- * that shares the token's memory. It may be looked up by and must never be kept.
+ * Like `sessionIdOf`, but returns a slice that shares the token's memory. Use it only for lookups:
+ * storing it would keep the token in the heap.
  */
 export function sessionIdIn(token: string): string | undefined {
   if (!hasTokenShape(token)) return undefined;
@@ -103,8 +103,8 @@ export function sessionIdIn(token: string): string | undefined {
 }
 
 /**
- * Returns the id of the session that a recovery token is for; undefined if the token cannot be
- * one. The authority checks the rest.
+ * Extracts the session id from a recovery token; undefined if its length, prefix or id is
+ * malformed. The authority checks the rest of the token.
  */
 export function recoverableIdOf(recoveryToken: string): string | undefined {
   const length = TOKEN_LENGTH - PREFIX.length + RECOVERY_PREFIX.length;
@@ -115,7 +115,7 @@ export function recoverableIdOf(recoveryToken: string): string | undefined {
   return isSessionId(sessionId) ? sessionId : undefined;
 }
 
-/** True if a text can be a session id: its length, alphabet and partition are right. */
+/** True if a string has the length, alphabet and partition prefix of a session id. */
 export function isSessionId(text: string): boolean {
   return SESSION_ID_SHAPE.test(text);
 }
@@ -132,20 +132,20 @@ export function tokenDigest(token: string): string {
 }
 
 /**
- * Computes the digest as it is kept in memory: a character for each byte, which is faster to make
- * than hex and half as long. Undefined for a text that has not the length of a token.
+ * Computes a token's digest in the form that the cache stores: one character per byte, which is
+ * faster to produce than hex and half as long. Returns undefined if the length is not a token's.
  */
 export function keptDigest(text: string): string | undefined {
   return text.length === TOKEN_LENGTH ? crypto.hash("sha256", text, "binary") : undefined;
 }
 
-/** Turns a digest as it is kept into that of `tokenDigest`. */
+/** Converts a digest from the cache's binary form to the hex form of `tokenDigest`. */
 export function toHexDigest(kept: string): string {
   return Buffer.from(kept, "binary").toString("hex");
 }
 
-// A loop and not a regular expression: the engine keeps the last text that an expression matched
-// for ever, which would be a token (S-20).
+// This is a loop because V8 retains the last string that a regular expression matched, which would
+// keep a token in the heap (S-20).
 function hasTokenShape(token: string): boolean {
   if (token.length !== TOKEN_LENGTH || !token.startsWith(`${PREFIX}0`)) return false;
   if (!PARTITION_DIGITS.includes(token.charAt(SESSION_ID_START + 1))) return false;
@@ -155,7 +155,7 @@ function hasTokenShape(token: string): boolean {
   return true;
 }
 
-/** Reads the number that the last six characters spell. The shape has been checked. */
+/** Decodes the checksum in a token's last six characters. The format must already be checked. */
 function checksumOf(token: string): number {
   let checksum = 0;
   for (let index = CHECKED_LENGTH; index < TOKEN_LENGTH; index += 1) {
@@ -170,9 +170,9 @@ function digitOf(code: number): number {
 }
 
 /**
- * Copies a text so that it shares no memory with the original. A slice keeps the
- * whole string alive: a session id cut from a token, and kept as a key, would
- * keep the token in the heap (S-20).
+ * Copies a string so that it shares no memory with the original. A slice keeps its whole parent
+ * string alive, so a session id sliced from a token and stored as a key would keep the token in the
+ * heap (S-20).
  */
 function copyOf(text: string): string {
   return Buffer.from(text, "latin1").toString("latin1");

@@ -8,39 +8,54 @@ import type { BatchReply, ValidateCall, Transport } from "../transport/transport
 import { isRepeatedAfter, isSplitAfter, pauseMsAfter } from "./batch-failure.js";
 import { Lanes, type LaneItem } from "./lanes.js";
 
-/** The part of its deadline that a request waits for room. Then the authority's limits decide. */
+/**
+ * The fraction of its deadline that a request may spend queued. After that it is sent, and the
+ * authority's limits apply.
+ */
 const QUEUE_WAIT_FRACTION = 0.25;
 
-/** The part of its deadline that a request needs to be asked again. With less it only adds load. */
+/**
+ * The fraction of its deadline that must remain for a retry. With less, a retry would only add
+ * load.
+ */
 const REPEAT_PART = 0.1;
 
 /** A request to send. */
 interface Outgoing {
   readonly call: ValidateCall;
   readonly partition: number;
-  /** The time from now until it fails with `timeout`, in ms, waiting and repeats included. */
+  /**
+   * The time from now until the request fails with `timeout`, in ms, including queueing and
+   * retries.
+   */
   readonly deadlineMs: number;
-  /** Called right before each handover to the transport. The reply is to the last one (P-112). */
+  /**
+   * Called just before each attempt is passed to the transport. The response belongs to the last
+   * one (P-112).
+   */
   readonly onSend: () => void;
 }
 
-/** A request in a lane or under way. */
+/** A request that is queued in a lane or in flight. */
 interface Pending extends LaneItem {
   readonly outgoing: Outgoing;
-  /** Its deadline, on the monotonic clock. */
+  /** The request's deadline, on the monotonic clock. */
   readonly endsAtMs: number;
-  /** The trace of its caller. A lane is flushed in that of another request. */
+  /**
+   * The caller's trace context. It is saved because the lane may be flushed in another request's
+   * context.
+   */
   readonly trace: Context;
   readonly resolve: (reply: ValidationReply) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** Sends the requests about tokens: concurrent ones as batches, where that is possible. */
+/** Sends validation requests, and combines concurrent ones into batches when possible. */
 export class Batcher {
   readonly #transport: Pick<Transport, "validate" | "validateBatch">;
   readonly #clock: Clock;
   readonly #lanes: Lanes<Pending>;
-  /** The time on the monotonic clock before which every request goes alone. */
+  /** Batching is suspended until this time on the monotonic clock. */
   #notBeforeMs: number;
 
   constructor(
@@ -55,11 +70,12 @@ export class Batcher {
     });
   }
 
-  /** Asks one request. Rejects with a `SessionAuthorityError`. */
+  /** Sends one validation, alone or in a batch. Rejects with a `SessionAuthorityError`. */
   async ask(outgoing: Outgoing): Promise<ValidationReply> {
     const { call, deadlineMs } = outgoing;
     const nowMs = this.#clock.monotonicMs();
-    // A batch refuses the first. With the second, a replica that is behind delays the other items.
+    // A batch does not accept `anyTenant`. With `minRevision`, an authority instance that is behind
+    // would delay the other items.
     const isAlone = call.anyTenant !== undefined || call.minRevision !== undefined;
     if (isAlone || nowMs < this.#notBeforeMs) return await this.#validate(outgoing, deadlineMs);
     return await new Promise((resolve, reject) => {
@@ -74,7 +90,7 @@ export class Batcher {
     });
   }
 
-  /** Settles every item. Never rejects. */
+  /** Resolves or rejects every item. The returned promise never rejects. */
   async #send(items: readonly Pending[]): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const inTime: Pending[] = [];
@@ -87,7 +103,10 @@ export class Batcher {
     await Promise.all(alone.map((item) => this.#sendAlone(item).then(item.resolve, item.reject)));
   }
 
-  /** Settles the items of a batch, but for those that it returns: they are to be asked alone. */
+  /**
+   * Sends a batch and completes its items, except for the returned ones, which must be retried
+   * individually.
+   */
   async #sendBatch(items: readonly Pending[]): Promise<readonly Pending[]> {
     let replies: BatchReply | undefined;
     let failure: SessionAuthorityError | undefined;
@@ -134,7 +153,10 @@ export class Batcher {
   }
 }
 
-/** The failure of a request whose deadline passed in its lane, behind a blocked event loop. */
+/**
+ * Creates the error for a request whose deadline passed in the queue, as happens if the event loop
+ * is blocked.
+ */
 function neverSent(): SessionAuthorityError {
   const message =
     "Cannot validate the token: the deadline passed while the request was queued in the client";

@@ -1,41 +1,48 @@
 import type { Clock, Timer } from "../base/clock.js";
 import { PARTITION_COUNT } from "../base/revision.js";
 
-/** The items of a batch: one script of the store, and some 300 kB of the largest sessions. */
+/**
+ * The maximum batch size. It fits one Redis script call, and about 300 kB with the largest
+ * sessions.
+ */
 const ITEMS_MAX = 32;
 
-/** The longest wait for the answer to another call of the lane, in ms. */
+/** How long an item waits for the lane's call in flight before it is sent anyway, in ms. */
 const WAIT_MAX_MS = 5;
 
 /**
- * The items under way from which more wait for room. HTTP/2 holds single calls back at this
- * number, the authority's default of `streams_per_connection_max`. As many batches would weigh
- * more than a caller may have in flight, and a burst that passes one by one would be refused.
+ * The number of items in flight at which further items are queued. HTTP/2 queues single calls at
+ * the same number, the default of the authority's `streams_per_connection_max`. That many full
+ * batches would exceed a caller's in-flight limit, so the authority would reject a burst that it
+ * accepts as single calls.
  */
 const UNDER_WAY_MAX = 256;
 
-/** The room that a lane has whatever the others hold, so that a frozen one stops no other. */
+/**
+ * The capacity that each lane is guaranteed, so that a stalled partition cannot block the others.
+ */
 const LANE_SHARE = UNDER_WAY_MAX / PARTITION_COUNT;
 
 /** An item in a lane. */
 export interface LaneItem {
-  /** The time on the monotonic clock from which it is sent even without room. */
+  /** The time on the monotonic clock after which the item is sent regardless of capacity. */
   readonly overdueAtMs: number;
 }
 
 interface Lane<Item> {
   readonly waiting: Item[];
-  /** The number of items that were sent and are not done. */
+  /** The number of this lane's items that are in flight. */
   underWay: number;
   timer: Timer | undefined;
 }
 
-/** Sends items in one call, and calls `done` once, later, when all are answered or have failed. */
+/** Sends items in one call, and calls `done` once, asynchronously, when all have completed. */
 type Send<Item> = (items: readonly Item[], done: () => void) => void;
 
 /**
- * Decides when requests are sent, and which go together (P-111). Each partition has a lane: the
- * authority answers a batch when all its partitions have, so a frozen one would delay the others.
+ * Decides when requests are sent and which share a batch (P-111). Each partition has its own queue,
+ * called a lane. The authority responds to a batch only when all its partitions have responded, so
+ * in a mixed batch a stalled partition would delay the others.
  */
 export class Lanes<Item extends LaneItem> {
   readonly #clock: Clock;
@@ -70,8 +77,8 @@ export class Lanes<Item extends LaneItem> {
   }
 
   /**
-   * Flushes in this turn of the event loop. A client at rest does so as soon as the running code
-   * returns; a busy one at the turn's end, with the requests of all requests that the turn read.
+   * Flushes during this turn of the event loop. An idle client flushes in a microtask. A busy one
+   * waits for `setImmediate`, to batch the validations of all requests that were read in this turn.
    */
   #flushSoon(lane: Lane<Item>): void {
     const defer = this.#underWay === 0 ? queueMicrotask : setImmediate;
@@ -86,7 +93,7 @@ export class Lanes<Item extends LaneItem> {
     });
   }
 
-  /** Returns the number of items that may be sent now; none if none waits. */
+  /** Returns how many items the lane may send now; 0 if it is empty. */
   #freeSlots({ waiting: [first], underWay }: Lane<Item>): number {
     if (first === undefined) return 0;
     if (this.#clock.monotonicMs() >= first.overdueAtMs) return ITEMS_MAX;

@@ -4,45 +4,47 @@ import { compareRevisions, laterRevision, type Revision } from "../base/revision
 import type { Session, SessionEnd } from "../base/session.js";
 
 /**
- * The revocations of many sessions at once, in one partition and one scope. All of
- * one scope are one record, whose bounds keep their maximum: an event that
- * arrives late or again must not revive anything.
+ * The merged cutoff events of one scope (such as a subject or a tenant) in one partition. Its
+ * bounds only ever increase, so a late or duplicate event cannot revive a session.
  */
 interface Cutoff {
-  /** The revision before which the ended sessions were issued. */
+  /** Sessions issued before this revision have ended. */
   readonly issuedBefore: Revision | undefined;
-  /** The time before which the ended sessions were created, in ms of the store's clock. */
+  /** Sessions created before this time have ended, in ms on the store's clock. */
   readonly createdBeforeMs: number;
   /**
-   * The sessions exempted by the event that set `issuedBefore`, each with the bound
-   * that held for it before: an event that exempts a session undoes no earlier one.
+   * The sessions that the event which set `issuedBefore` exempted. Each maps to the bound that
+   * applied to it earlier, because an exemption does not undo an earlier cutoff.
    */
   readonly except: ReadonlyMap<string, Revision | undefined>;
-  /** The revision of the latest event: a reply computed before it is not kept. */
+  /** The revision of the latest event. A response computed before it is not cached. */
   readonly latest: Revision;
   readonly end: SessionEnd;
 }
 
 /** The effect of an event that ends many sessions. */
 export interface Cut {
-  /** True if the event told anything new. */
+  /** True if the event raised a bound or is the first of its scope. */
   readonly isNew: boolean;
   /** True if a session has ended by this event, or by an earlier one of the same scope. */
   readonly hasEnded: (session: Session, issued: Revision) => boolean;
 }
 
-/** The cutoffs that are remembered, by partition and scope. Their number is bounded. */
+/** A bounded store of cutoffs, keyed by partition and scope. */
 export class Cutoffs {
   readonly #records: BoundedMap<string, Cutoff>;
 
-  /** Makes an empty memory. A cutoff that is forgotten hands its latest revision to `onEvict`. */
+  /** Creates an empty store. When a cutoff is evicted, `onEvict` receives its latest revision. */
   constructor(capacity: number, onEvict: (latest: Revision) => void) {
     this.#records = new BoundedMap(capacity, (cutoff) => {
       onEvict(cutoff.latest);
     });
   }
 
-  /** Adds an event. Its effect can be asked for even if there was no room to remember it. */
+  /**
+   * Adds an event and returns its effect, which is usable even if the cutoff was evicted
+   * immediately.
+   */
   apply(event: RevocationEvent): Cut {
     const scope = scopeOf(event);
     if (scope === undefined) return { isNew: false, hasEnded: () => false };
@@ -59,7 +61,7 @@ export class Cutoffs {
     };
   }
 
-  /** Finds the end of a session that a cutoff ended; undefined if none did. */
+  /** Returns when and why a cutoff ended the session; undefined if none did. */
   endOf(session: Session, issued: Revision): SessionEnd | undefined {
     for (const cutoff of this.#covering(session, issued.partition)) {
       if (isUnder(cutoff, session, issued)) return cutoff.end;
@@ -67,7 +69,10 @@ export class Cutoffs {
     return undefined;
   }
 
-  /** Finds the latest event in whose scope a session is, even if it exempted the session. */
+  /**
+   * Returns the revision of the latest cutoff whose scope includes the session, even if it exempted
+   * it.
+   */
   latestCovering(session: Session, partition: number): Revision | undefined {
     let latest: Revision | undefined;
     for (const cutoff of this.#covering(session, partition)) {
@@ -91,7 +96,7 @@ export class Cutoffs {
 
 function merge(known: Cutoff | undefined, event: RevocationEvent): Cutoff {
   const createdBeforeMs = event.target.kind === "tenant" ? event.target.createdBeforeMs : undefined;
-  // An event with an instant speaks of sessions created before it and of no others.
+  // An event with `createdBeforeMs` applies only to sessions created before that time.
   const bound = createdBeforeMs === undefined ? (event.cutoff ?? event.revision) : undefined;
   const raises = bound !== undefined && isAbove(bound, known?.issuedBefore);
   return {
@@ -122,7 +127,7 @@ function isUnder(cutoff: Cutoff, session: Session, issued: Revision): boolean {
   return bound !== undefined && compareRevisions(issued, bound) < 0;
 }
 
-/** Returns the least revision at which a session that lives was issued. */
+/** Returns the revision before which the session must have been issued for the cutoff to end it. */
 function boundFor(sessionId: string, cutoff: Cutoff): Revision | undefined {
   return cutoff.except.has(sessionId) ? cutoff.except.get(sessionId) : cutoff.issuedBefore;
 }
@@ -136,8 +141,8 @@ function exempt(
 }
 
 /**
- * Binds the exempted sessions by an older event that arrives late: the event that exempted them
- * undoes it no more than if it had come in time.
+ * Applies an older event that arrived late to the exempted sessions. The result is the same as if
+ * the events had arrived in order: a later exemption does not undo an earlier cutoff.
  */
 function bindExempt(
   exempted: Cutoff["except"],
@@ -158,7 +163,7 @@ function scopesCovering(session: Session, partition: number): readonly string[] 
     scopeKey(partition, "tenant", tenantId),
     scopeKey(partition, "client", tenantId, clientId),
   ];
-  // Anonymous sessions have no subject, and no cutoff by one.
+  // Anonymous sessions have no subject, so no subject cutoff applies to them.
   return subject === "" ? scopes : [...scopes, scopeKey(partition, "subject", tenantId, subject)];
 }
 
@@ -179,7 +184,10 @@ function scopeOf(event: RevocationEvent): string | undefined {
   }
 }
 
-/** Builds the key of a scope. Each name carries its length, so that none reads as another (INC-05). */
+/**
+ * Builds a scope's key. Each name is prefixed with its length, so that keys cannot collide
+ * (INC-05).
+ */
 function scopeKey(partition: number, kind: string, ...names: readonly string[]): string {
   return `${partition}:${kind}${names.map((name) => `:${name.length}:${name}`).join("")}`;
 }

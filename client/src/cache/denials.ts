@@ -1,19 +1,21 @@
 import { BoundedMap } from "../base/bounded-map.js";
 import type { Revision } from "../base/revision.js";
 
-/** The number of tokens whose last no is remembered. */
+/** The number of tokens whose latest rejection is remembered. */
 const DENIALS_MAX = 1_000;
 
-/** The place of an answer among others: what it knew, and when it was asked for. */
+/**
+ * Orders responses: by the log revision that they reflect, and then by when their request was sent.
+ */
 export interface AnswerOrder {
   readonly asOf: Revision;
   readonly sentTick: number;
 }
 
 /**
- * The last noes of the authority, by the token's digest. They keep out older answers that are
- * still on their way. One that is forgotten costs little: such an answer is kept until the event
- * comes.
+ * The authority's latest rejection of each token, by digest. It keeps an older "valid" response
+ * that is still in flight from being cached. Evicting a rejection is safe: such a response then
+ * stays cached only until the revocation event arrives.
  */
 export class Denials {
   readonly #denials = new BoundedMap<string, AnswerOrder>(DENIALS_MAX, () => undefined);
@@ -22,7 +24,7 @@ export class Denials {
     return this.#denials.get(digest);
   }
 
-  /** Notes a no. MALFORMED knows of nothing. */
+  /** Records a rejection. A MALFORMED response has no revision and is ignored. */
   note(digest: string, asOf: Revision | undefined, sentTick: number): void {
     if (asOf !== undefined) this.#denials.set(digest, { asOf, sentTick });
   }

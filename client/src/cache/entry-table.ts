@@ -3,7 +3,10 @@ import type { Instant } from "../base/instant.js";
 import { partitionOf, type Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
 
-/** The facts of a VALID answer. Facts are kept, verdicts never (S-18). */
+/**
+ * The session data of a VALID response. The cache stores this data, never the result of a call's
+ * conditions (S-18).
+ */
 export interface Facts {
   readonly session: Session;
   readonly asOf: Revision;
@@ -11,33 +14,39 @@ export interface Facts {
   readonly validForMs: number;
   readonly superseded: boolean;
   readonly authenticationAgeMs: number | undefined;
-  /** The family of the token that was answered; undefined where the authority does not know it. */
+  /** The validated token's family; undefined if the authority does not know it. */
   readonly tokenFamily?: Revision | undefined;
 }
 
-/** One cached answer. */
+/** One cached validation response. */
 export interface Entry {
-  /** The digest of the token that was answered; the token itself is never kept (S-20). */
+  /** The digest of the validated token. The token itself is never stored (S-20). */
   readonly digest: string;
   readonly facts: Facts;
-  /** The time at which the request was sent. The answer may be as old as that. */
+  /** When the request was sent. The response's age counts from this time. */
   readonly sentAt: Instant;
-  /** The place of the request among this client's own mutations. */
+  /** The request's order relative to this client's own mutations. See `MutationOrder`. */
   readonly sentTick: number;
-  /** The staleness bound that came with the answer, in ms. */
+  /** The staleness bound that came with the response, in ms. */
   readonly grantedMs: number;
-  /** The time of its last use, by this machine's wall clock; -Infinity if it was never used. */
+  /** The wall-clock time of the last cache hit; -Infinity if there was none. */
   lastHitWallMs: number;
-  /** The count of its table when a use last made it the newest; 0 if none has. */
+  /**
+   * The table's renewal count when a hit last moved this entry to the newest position; 0 if none
+   * has.
+   */
   renewal: number;
 }
 
-/** Session ids by a key. A single one stands without a set, as most subjects have one session. */
+/**
+ * Maps a key to session ids. A single id is stored without a Set, because most subjects have one
+ * session.
+ */
 type Index<Key> = Map<Key, string | Set<string>>;
 
 /**
- * The cached answers, by session id, and indexed by digest, subject and partition. Their number is
- * bounded: the least recently used entry is dropped first, as nearly as `use` says.
+ * The cache entries by session id, with indexes by digest, subject and partition. When the table is
+ * full, it evicts an approximately least recently used entry (see `use`).
  */
 export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: string } = Entry> {
   readonly #entries: BoundedMap<string, Item>;
@@ -45,7 +54,7 @@ export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: 
   readonly #byPartition: Index<number> = new Map();
   readonly #byDigest = new Map<number, Item>();
   readonly #quarter: number;
-  /** The number of times that an entry became the newest. */
+  /** The number of times that any entry was moved to the newest position. */
   #renewals = 0;
 
   constructor(capacity: number, onEvict?: (entry: Item) => void) {
@@ -65,8 +74,8 @@ export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: 
   }
 
   /**
-   * Keeps an entry that was just used from being the next to go. One in the newest quarter of the
-   * capacity is far from that, and stays in its place: moving it costs more than finding it.
+   * Marks an entry as recently used. An entry in the newest quarter of the capacity is not moved:
+   * it is far from eviction, and moving it costs more than the lookup.
    */
   use(entry: Item & Pick<Entry, "renewal">): void {
     if (entry.renewal > 0 && this.#renewals - entry.renewal < this.#quarter) return;
@@ -92,19 +101,28 @@ export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: 
     return entry;
   }
 
-  /** Finds the entry with a digest. Of two whose digests begin alike, `get` alone is sure to find one. */
+  /**
+   * Finds an entry by digest. It can miss if two digests share their first 30 bits, whereas `get`
+   * cannot.
+   */
   ofDigest(digest: string): Item | undefined {
     const entry = this.#byDigest.get(startOf(digest));
     return entry?.digest === digest ? entry : undefined;
   }
 
-  /** Copies the list of a subject's entries, so that some may be dropped on the way. */
+  /**
+   * Returns a subject's entries as a new array, so that the caller can drop entries while
+   * iterating.
+   */
   ofSubject(tenantId: string, subject: string): readonly Item[] {
     const entries = this.#lookUp(this.#bySubject.get(subject));
     return entries.filter(({ facts }) => facts.session.tenantId === tenantId);
   }
 
-  /** Copies the list of a partition's entries, so that some may be dropped on the way. */
+  /**
+   * Returns a partition's entries as a new array, so that the caller can drop entries while
+   * iterating.
+   */
   ofPartition(partition: number): readonly Item[] {
     return this.#lookUp(this.#byPartition.get(partition));
   }
@@ -145,7 +163,9 @@ export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: 
   }
 }
 
-/** Reads 30 bits of a digest: a map finds a small integer faster than a string that is new to it. */
+/**
+ * Returns the first 30 bits of a digest. A Map looks up a small integer faster than a new string.
+ */
 function startOf(digest: string): number {
   const low = digest.charCodeAt(0) | (digest.charCodeAt(1) << 8) | (digest.charCodeAt(2) << 16);
   return low | ((digest.charCodeAt(3) & 0x3f) << 24);

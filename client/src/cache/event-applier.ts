@@ -4,17 +4,17 @@ import type { SessionEnd } from "../base/session.js";
 import type { Entry, EntryTable } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
 
-/** The sessions accepted from memory after they were revoked, within the bound (S-14). */
+/** The sessions that the cache accepted after their revocation, before the event arrived (S-14). */
 export interface LateAccepts {
   readonly count: number;
   /**
-   * The longest time between a revocation and such a use, in ms, by the wall clocks of the
-   * store and of this machine: no more exact than they are.
+   * The longest time from a revocation to such a cache hit, in ms. It compares the wall clocks of
+   * the store and this machine, so it includes their skew.
    */
   readonly ageMaxMs: number;
 }
 
-/** Applies events: remembers what each told, and drops the entries that it ends. */
+/** Applies log events to the cache: records each event and drops the entries that it affects. */
 export class EventApplier {
   readonly #entries: EntryTable;
   readonly #known: KnownRevocations;
@@ -35,7 +35,7 @@ export class EventApplier {
     return this.#lateAccepts;
   }
 
-  /** Applies one event. Returns true if it told anything new. */
+  /** Applies one event. Returns false if it is a revocation that was already known. */
   apply(event: RevocationEvent): boolean {
     if (event.kind === "changed") return this.#applyChange(event);
     if (event.target.kind === "session") {
@@ -58,7 +58,7 @@ export class EventApplier {
       const { sessionId } = event.target;
       this.#known.mark(sessionId, event.revision);
       const asOf = this.#entries.get(sessionId)?.facts.asOf;
-      // An entry computed after the change knows of it.
+      // An entry that was computed at or after the change already reflects it.
       if (asOf !== undefined && compareRevisions(asOf, event.revision) < 0) {
         this.#entries.drop(sessionId);
       }
@@ -86,7 +86,7 @@ export class EventApplier {
   }
 }
 
-/** Reads the end that an event tells. */
+/** Returns when and why an event ended its sessions. */
 export function endOf(event: RevocationEvent): SessionEnd {
   return {
     reason: event.reason,

@@ -4,15 +4,17 @@ import { laterRevision, type Revision } from "../base/revision.js";
 import type { Session, SessionEnd } from "../base/session.js";
 import { type Cut, Cutoffs } from "./cutoffs.js";
 
-/** The record of a session's end. The session is denied without asking. */
+/**
+ * The record that a session has ended. The cache rejects the session without calling the authority.
+ */
 interface Tombstone {
   readonly revision: Revision;
   readonly end: SessionEnd;
-  /** Empty if the event named none. */
+  /** The session's tenant, or an empty string if the event did not name it. */
   readonly tenantId: string;
 }
 
-/** The bounds of what is remembered. Each is a number of records. */
+/** The maximum number of records of each kind. */
 interface KnownRevocationLimits {
   readonly tombstonesMax: number;
   readonly marksMax: number;
@@ -20,14 +22,13 @@ interface KnownRevocationLimits {
 }
 
 /**
- * The revocations and changes that this client has been told of, bounded.
+ * A bounded record of the revocations and changes that this client has learned of.
  *
- * Dropping an entry is not enough: a validation that was on its way when the
- * event came would put the entry back. So each event is remembered, as a
- * tombstone (the session ended), a mark (answers before this revision are out of
- * date) or a cutoff (many sessions ended). The revision of a record that is
- * forgotten for lack of room is handed to `onForget`, which must then refuse to
- * keep any answer computed before it.
+ * Dropping a cache entry is not enough, because a validation that was in flight when the event
+ * arrived would put it back. Each event is therefore recorded as a tombstone (one session ended), a
+ * mark (responses before this revision are out of date) or a cutoff (a group of sessions ended).
+ * When a record is evicted, its revision is passed to `onForget`, which must prevent any response
+ * computed before that revision from being cached.
  */
 export class KnownRevocations {
   readonly #tombstones: BoundedMap<string, Tombstone>;
@@ -46,12 +47,14 @@ export class KnownRevocations {
     return this.#tombstones.size;
   }
 
-  /** Finds the tombstone of a session. No answer removes it, not even one of a later generation. */
+  /**
+   * Returns a session's tombstone. No response removes it, not even one from a later generation.
+   */
   tombstoneOf(sessionId: string): Tombstone | undefined {
     return this.#tombstones.get(sessionId);
   }
 
-  /** Remembers that a session ended. Returns true if that was new. */
+  /** Records a tombstone. Returns true if the session had none. */
   bury(sessionId: string, tombstone: Tombstone): boolean {
     const known = this.#tombstones.get(sessionId);
     this.#tombstones.set(sessionId, {
@@ -62,27 +65,30 @@ export class KnownRevocations {
     return known === undefined;
   }
 
-  /** Remembers that answers on a session below `revision` are out of date. */
+  /** Records that responses for a session computed before `revision` are out of date. */
   mark(sessionId: string, revision: Revision): void {
     this.#marks.set(sessionId, laterRevision(this.#marks.get(sessionId), revision));
   }
 
-  /** Finds the revision below which answers on a session are out of date. */
+  /** Returns the revision before which responses for a session are out of date. */
   markOf(sessionId: string): Revision | undefined {
     return this.#marks.get(sessionId);
   }
 
-  /** Remembers the end of many sessions, and returns what it has ended. */
+  /** Records a cutoff and returns its effect. */
   cut(event: RevocationEvent): Cut {
     return this.#cutoffs.apply(event);
   }
 
-  /** Finds the end of a session that a cutoff ended; undefined if none did. */
+  /** Returns when and why a cutoff ended the session; undefined if none did. */
   cutoffEndOf(session: Session, issued: Revision): SessionEnd | undefined {
     return this.#cutoffs.endOf(session, issued);
   }
 
-  /** Finds the latest cutoff in whose scope a session is, even if the session lives on. */
+  /**
+   * Returns the revision of the latest cutoff whose scope includes the session, even if it is still
+   * live.
+   */
   latestCutoffCovering(session: Session, partition: number): Revision | undefined {
     return this.#cutoffs.latestCovering(session, partition);
   }

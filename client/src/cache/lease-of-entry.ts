@@ -5,11 +5,14 @@ import type { Lease, PartitionState } from "./partition-state.js";
 import { isBelow } from "./verdict.js";
 
 /*
- * Decides which lease an entry may use, and if the entry is new enough for a caller. The
- * leases themselves are renewed in partition-state.ts.
+ * Decides which lease applies to a cache entry, and whether the entry satisfies a caller's
+ * `minRevision`. The partition leases are stored in partition-state.ts.
  */
 
-/** Returns the newer lease of an entry: its own request's, or that of a Sync that covers it. */
+/**
+ * Returns the newer of an entry's own lease and the partition's Sync lease, if that covers the
+ * entry.
+ */
 export function leaseOf(entry: Entry, state: PartitionState, now: Instant): Lease {
   const own: Lease = entry;
   const { lease } = state;
@@ -17,10 +20,10 @@ export function leaseOf(entry: Entry, state: PartitionState, now: Instant): Leas
   return ageMs(lease.sentAt, now) < ageMs(entry.sentAt, now) ? lease : own;
 }
 
-/** True if the entry, and the events applied since, both reach a minimum revision. */
+/** True if both the entry and the client's log position are at or after `minRevision`. */
 export function reaches(entry: Entry, state: PartitionState, minRevision: Revision): boolean {
   const { asOf } = entry.facts;
-  // A revision of another partition compares with nothing here: the authority refuses it.
+  // Revisions of different partitions are not comparable. Miss, and let the authority reject it.
   if (asOf.partition !== minRevision.partition) return false;
   return !isBelow(asOf, minRevision) && hasApplied(state, minRevision);
 }

@@ -11,27 +11,30 @@ import { leaseHolds, PartitionState } from "./partition-state.js";
 /** The cause of a partition's reset. */
 type ResetCause = "first" | "gap" | "new-generation" | "too-old" | "history-forked";
 
-/** The changes that a message brought, for followers and listeners. */
+/** The new events and partition resets from one message, for followers and listeners. */
 export interface Changes {
-  /** The events that told something new, in the order they were applied. */
+  /** The events that were not already known, in the order in which they were applied. */
   readonly events: RevocationEvent[];
   /** The partitions in which events may have been missed. */
   readonly resets: { readonly partition: number; readonly cause: ResetCause }[];
 }
 
-/** A Sync on its way. */
+/** A Sync in flight. */
 export interface PendingSync {
-  /** The time from which the lease counts: the reply may be as old as its request. */
+  /**
+   * When the request was sent. The lease counts from this time, because the response may be that
+   * old.
+   */
   readonly sentAt: Instant;
-  /** The position when it was sent, which it asks to continue. */
+  /** The log position that the request resumes from. */
   readonly position: readonly Revision[];
 }
 
-/** The arrival of the reply to a Sync. */
+/** The lease that a Sync response grants, and the time at which it arrived. */
 interface SyncReceipt {
-  /** The bound that the reply grants here, in ms. */
+  /** The lease duration, capped at this client's own staleness bound, in ms. */
   readonly grantedMs: number;
-  /** The time of the arrival. It can show that a lease has lapsed already, never that it is young. */
+  /** The arrival time. It is used only to detect an already expired lease, never to start one. */
   readonly now: Instant;
 }
 
@@ -40,7 +43,10 @@ export interface SyncResult {
   readonly changes: Changes;
   /** The number of partitions whose lease it renewed. */
   readonly renewed: number;
-  /** True if the authority has more than the reply held: ask again at once. */
+  /**
+   * True if the log has more events than the response held, so the next Sync should follow
+   * immediately.
+   */
   readonly hasMore: boolean;
 }
 
@@ -50,8 +56,8 @@ function noChanges(): Changes {
 }
 
 /**
- * Follows the log of each partition by the pieces of it that messages bring, in
- * any order, doubled or with holes.
+ * Tracks the client's position in each partition's log. The ranges in stream messages and Sync
+ * responses may arrive out of order, twice or with gaps.
  */
 export class LogFollower {
   readonly partitions: readonly PartitionState[] = Array.from(
@@ -60,7 +66,10 @@ export class LogFollower {
   );
   readonly #applyEvent: (event: RevocationEvent) => boolean;
 
-  /** Starts without a position. `applyEvent` gets each event once, in order; true means it was new. */
+  /**
+   * Starts without a position. `applyEvent` receives each event once, in order, and returns true if
+   * it was new.
+   */
   constructor(applyEvent: (event: RevocationEvent) => boolean) {
     this.#applyEvent = applyEvent;
   }
@@ -72,12 +81,14 @@ export class LogFollower {
     return state;
   }
 
-  /** Returns what has been applied, at most one revision for a partition. */
+  /**
+   * Returns the client's log position: the last applied revision of each partition that has one.
+   */
   position(): readonly Revision[] {
     return this.partitions.flatMap((state) => state.applied ?? []);
   }
 
-  /** Applies a message of the stream. It moves positions and renews no lease. */
+  /** Applies a watch stream message. It can advance log positions but never renews a lease. */
   applyMessage(message: WatchMessage): Changes {
     const changes = noChanges();
     switch (message.kind) {
@@ -104,7 +115,10 @@ export class LogFollower {
     return { sentAt: now, position: this.position() };
   }
 
-  /** Applies the reply to a Sync, then renews the leases that its heads prove. */
+  /**
+   * Applies a Sync response, and renews the lease of each partition that has caught up with its
+   * head.
+   */
   applySync(request: PendingSync, reply: SyncReply, receipt: SyncReceipt): SyncResult {
     const { grantedMs, now } = receipt;
     const changes = noChanges();
@@ -139,7 +153,7 @@ export class LogFollower {
     }
   }
 
-  /** Resets a partition to a head of a newer generation, or to its first head. */
+  /** Resets a partition to `head` if it has no position yet or `head` is in a newer generation. */
   #followGeneration(state: PartitionState, head: Revision, changes: Changes): void {
     const { applied } = state;
     if (applied !== undefined && head.generation <= applied.generation) return;
@@ -173,7 +187,7 @@ export class LogFollower {
     const state = this.partition(range.through.partition);
     const { applied } = state;
     if (applied !== undefined && compareRevisions(range.through, applied) <= 0) return;
-    // Events behind a hole are no less true. Applying them only denies sooner.
+    // Events after a gap are still true, and applying them can only reject sessions sooner.
     for (const event of events) {
       const isNew = applied === undefined || compareRevisions(event.revision, applied) > 0;
       if (isNew && contains(range, event.revision) && this.#applyEvent(event)) {
@@ -199,7 +213,7 @@ function contains(range: RevisionRange, revision: Revision): boolean {
   );
 }
 
-/** True if a head is not below what had been applied when it was asked for. */
+/** True if a head is not older than the position that the client had when it sent the Sync. */
 function isNotBefore(head: Revision, position: readonly Revision[]): boolean {
   const known = position.find((revision) => revision.partition === head.partition);
   return known === undefined || compareRevisions(head, known) >= 0;

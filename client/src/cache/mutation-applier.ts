@@ -6,7 +6,7 @@ import type { KnownRevocations } from "./known-revocations.js";
 import type { MutationOrder } from "./mutation-order.js";
 import type { OwnMutation } from "./own-mutation.js";
 
-/** The parts of the cache that an own mutation changes. */
+/** The parts of the cache that this client's own mutations affect. */
 interface MutationApplierParts {
   readonly entries: EntryTable;
   readonly known: KnownRevocations;
@@ -16,8 +16,8 @@ interface MutationApplierParts {
 }
 
 /**
- * Applies this client's own mutations to the cache. Those that ended sessions are
- * applied as the event that the log will bring; the others drop what is cached.
+ * Applies this client's own mutations to the cache. A revocation is applied as the event that the
+ * log will deliver later. Any other mutation drops the affected entries.
  */
 export class MutationApplier {
   readonly #parts: MutationApplierParts;
@@ -26,7 +26,10 @@ export class MutationApplier {
     this.#parts = parts;
   }
 
-  /** Applies one mutation. Returns its event, if it told anything new. */
+  /**
+   * Applies one mutation. Returns its revocation event, unless it has none or the event was already
+   * known.
+   */
   apply(mutation: OwnMutation): RevocationEvent | undefined {
     const { entries, known, order } = this.#parts;
     switch (mutation.kind) {

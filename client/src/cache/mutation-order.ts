@@ -1,13 +1,12 @@
 import { BoundedMap } from "../base/bounded-map.js";
 
 /**
- * The order of this client's requests and of the completions of its own mutations,
- * counted in ticks. No clock is involved.
+ * Orders this client's validation requests relative to its own completed mutations, using a counter
+ * (ticks) instead of a clock.
  *
- * A request that was sent before a mutation of the same session completed may
- * have been answered without it, whatever its `as_of` says: the two travelled on
- * different connections. Such an answer is not kept, and no later caller joins
- * the request.
+ * A request that was sent before a mutation of the same session completed may not reflect that
+ * mutation, whatever its `as_of` says, because the two can use different connections. Its response
+ * is not cached, and later callers do not join the request.
  */
 export class MutationOrder {
   #tick = 0;
@@ -17,7 +16,7 @@ export class MutationOrder {
   /** Remembers the last completion for `capacity` sessions. */
   constructor(capacity: number) {
     this.#completedAt = new BoundedMap(capacity, (tick) => {
-      // A completion that is forgotten is assumed of every session.
+      // After a completion is evicted, conservatively assume that it applied to every session.
       this.#floorTick = Math.max(this.#floorTick, tick);
     });
   }

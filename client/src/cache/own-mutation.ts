@@ -3,9 +3,9 @@ import type { Revision } from "../base/revision.js";
 import type { SessionEnd } from "../base/session.js";
 
 /**
- * The effect of one of this client's own calls. The cache is told of it before the
- * call's promise resolves: a caller that awaited a revocation must not be shown
- * the session again.
+ * The effect of one of this client's own calls. It is applied to the cache before the call's
+ * promise resolves, so that a caller that awaited a revocation never sees the session as valid
+ * again.
  */
 export type OwnMutation =
   | {
@@ -17,9 +17,9 @@ export type OwnMutation =
       readonly tenantId?: string;
     }
   | { readonly kind: "changed"; readonly sessionId: string; readonly revision: Revision }
-  /** The call may have changed the session, or not: what is cached may be out of date. */
+  /** The call may have changed the session, so its cache entry may be out of date. */
   | { readonly kind: "uncertain"; readonly sessionId: string }
-  /** Many sessions ended, as an event of the log would say it. */
+  /** The call revoked a group of sessions. `event` matches the event that the log will deliver. */
   | { readonly kind: "cutoff"; readonly event: RevocationEvent }
   /** Some sessions of a subject may have ended, and the reply does not name them. */
   | {

@@ -1,27 +1,28 @@
 import { ageMs, type Instant } from "../base/instant.js";
 import { compareRevisions, laterRevision, type Revision } from "../base/revision.js";
 
-/** Permission to answer from memory: until `grantedMs` after the request that earned it was sent. */
+/**
+ * Permission to use the cache until `grantedMs` after the request that obtained the lease was sent.
+ */
 export interface Lease {
   readonly sentAt: Instant;
-  /** The staleness bound L at the time, or this client's own if that is less, in ms. */
+  /** The authority's staleness bound L, or this client's own bound if that is smaller, in ms. */
   readonly grantedMs: number;
 }
 
-/** True if a lease allows a use at `now`. One that granted nothing never does. */
+/** True if a lease is valid at `now`. A lease of 0 ms is never valid. */
 export function leaseHolds(lease: Lease, now: Instant): boolean {
   return lease.grantedMs > 0 && ageMs(lease.sentAt, now) <= lease.grantedMs;
 }
 
 /**
- * The place in the partition's log that has been reached. There is none until the
- * first reset.
+ * The client's position in one partition's log. There is none until the first reset.
  *
- * - `applied`: every event up to here has been applied or was skipped by a reset.
- * - `resetFloor`: an entry computed below it may have missed events and cannot
- *   use the lease, only what is left of its own. It is where the last reset led.
- * - `lease`: the last proof that `applied` was the whole truth; undefined from a
- *   reset until the next proof.
+ * - `applied`: every event up to this revision was either applied or skipped by a reset.
+ * - `resetFloor`: the revision of the last reset. An entry computed before it may have missed
+ *   events, so it can use only its own lease and not the partition's.
+ * - `lease`: the last Sync's proof that the client had applied all events. It is undefined from a
+ *   reset until the next such Sync.
  */
 type Position =
   | { readonly state: "none" }
@@ -33,12 +34,13 @@ type Position =
     };
 
 /**
- * The cache's knowledge of one partition of the log: its position, and two bounds
- * that hold with and without one.
+ * The cache's state for one partition: its log position, and two bounds that apply even without a
+ * position.
  *
- * - `floor`: a reply computed below it is not kept. It is at least the reset's,
- *   and rises when a tombstone, a mark or a cutoff is forgotten.
- * - `highestHead`: a head below it was read from a replica that is behind.
+ * - `floor`: a response computed before this revision is not cached. It is at least the revision of
+ *   the last reset, and rises when a tombstone, mark or cutoff is evicted.
+ * - `highestHead`: the newest head seen. An older head comes from an authority instance that is
+ *   behind, and cannot renew the lease.
  */
 export class PartitionState {
   #position: Position = { state: "none" };
@@ -57,16 +59,18 @@ export class PartitionState {
     return this.#floor;
   }
 
-  /** Goes on to `through`, which follows `applied` without a hole in the same generation. */
+  /**
+   * Advances the position to `through`, which must follow `applied` without a gap in the same
+   * generation.
+   */
   advance(through: Revision): void {
     this.#position = { ...this.#reached(), applied: through };
   }
 
   /**
-   * Goes on at `at` although events in between may have been missed. Returns
-   * false, and changes nothing, if `at` is not after `applied`. It takes O(1) and
-   * drops no entry: those that are young enough stay usable by themselves, the
-   * others are asked for one by one.
+   * Moves the position to `at`, although events in between may have been missed. Returns false and
+   * changes nothing if `at` is not after `applied`. It takes O(1) and drops no entries: each stays
+   * usable until its own lease expires, and is then revalidated individually.
    */
   reset(at: Revision): boolean {
     if (this.applied !== undefined && compareRevisions(at, this.applied) <= 0) return false;
@@ -75,21 +79,26 @@ export class PartitionState {
     return true;
   }
 
-  /** Raises the floor: from now on no reply below `at` is kept. It never falls. */
+  /**
+   * Raises the floor, so that no response computed before `at` is cached. The floor never falls.
+   */
   raiseFloor(at: Revision): void {
     this.#floor = laterRevision(this.#floor, at);
   }
 
   /**
-   * True if every event since `asOf`, the place of an entry, has been applied. An entry of an older
-   * generation is below the reset that led into this one, and of a newer one there is none.
+   * True if no events were skipped since an entry's `asOf` revision. An entry of an older
+   * generation is always before the last reset, and entries of a newer generation are never cached.
    */
   covers(asOf: Revision): boolean {
     const position = this.#position;
     return position.state === "reached" && compareRevisions(asOf, position.resetFloor) >= 0;
   }
 
-  /** Notes a head. Returns true if it may prove anything: none seen before lies above it. */
+  /**
+   * Records a head. Returns false if a newer head was seen before, in which case it cannot renew a
+   * lease.
+   */
   noteHead(head: Revision): boolean {
     if (this.#highestHead !== undefined && compareRevisions(head, this.#highestHead) < 0) {
       return false;
@@ -104,7 +113,7 @@ export class PartitionState {
     return applied?.generation === head.generation && compareRevisions(applied, head) >= 0;
   }
 
-  /** Takes a newer lease. The caller has established that it was earned. */
+  /** Stores a newer lease. The caller must have checked that the partition has caught up. */
   renew(lease: Lease): void {
     this.#position = { ...this.#reached(), lease };
   }

@@ -7,27 +7,27 @@ import type { MutationOrder } from "./mutation-order.js";
 import type { PartitionState } from "./partition-state.js";
 import { isBelow, type FillRefusal, type PendingValidation } from "./verdict.js";
 
-/** The answer to a request, accepted for those who asked. */
+/** A valid response that was accepted for the callers that were waiting for it. */
 interface AcceptedAnswer {
   readonly request: PendingValidation;
   readonly facts: Facts;
   readonly reply: ValidationReply;
 }
 
-/** The parts of the cache that an answer is compared with. */
+/** The cache state that decides whether a response may be cached. */
 interface CacheState {
   /** The partition of the session. */
   readonly state: PartitionState;
   readonly entries: EntryTable;
   readonly known: KnownRevocations;
   readonly order: MutationOrder;
-  /** The last no to this very token. */
+  /** The authority's latest rejection of the same token. */
   readonly no: AnswerOrder | undefined;
 }
 
 /**
- * Finds the reason why an accepted answer may not be kept; undefined if it may. An event that
- * the answer lacks, or a later answer, may have come while it was on its way.
+ * Returns the reason why an accepted response must not be cached; undefined if it may be. A newer
+ * event or response may have arrived while it was in flight.
  */
 export function refusalToKeep(
   { request, facts: { session, asOf }, reply }: AcceptedAnswer,
@@ -46,7 +46,7 @@ export function refusalToKeep(
   return isOld ? "newer-answer" : undefined;
 }
 
-/** True if another answer knows of more than this one does, or of as much by a later request. */
+/** True if another response has a later revision, or the same revision and a later request. */
 function isNewer(
   other: AnswerOrder | undefined,
   asOf: Revision,

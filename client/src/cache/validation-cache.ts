@@ -1,32 +1,30 @@
 /**
- * The cache that keeps the promise: no session is accepted from memory later
- * than L after its revocation committed, whatever happens to networks, streams,
+ * The cache that enforces the guarantee: it never accepts a session later than L (the staleness
+ * bound) after the session's revocation committed, whatever happens to networks, streams,
  * processes, event loops or wall clocks.
  *
- * It is a reducer. It does no I/O, reads no clock and sets no timer: messages
- * and instants go in, verdicts come out, and the same input always gives the
- * same output. `test/unit/client/cache/promise.property.test.ts` runs two of them against
- * two replicas of the authority under thousands of hostile schedules.
+ * It is a deterministic state machine. It does no I/O, reads no clock and sets no timer; callers
+ * pass in messages and the current time. `test/unit/client/cache/promise.property.test.ts` runs two
+ * caches against two authority instances under thousands of adversarial schedules.
  *
- * It rests on three ideas. `docs/protocol/cache.md` has the algorithm, rule by rule.
+ * The design has three principles, which `docs/protocol/cache.md` specifies rule by rule.
  *
- * 1. The arrival of a message proves nothing about its age. After a one-way
- * stall of two seconds, messages arrive two seconds old and look new. So nothing
- * that arrives on the stream renews a lease. A Sync renews the lease of a
- * partition, and the answer to a validation brings a lease of its own. Both count
- * from when they were *sent*: the authority read its log after that, so the answer
- * was true then. The time that the answer spent on the way, in a socket buffer or
- * behind a blocked event loop, counts against it without being measured.
+ * 1. A message's arrival time says nothing about its age. After a two-second network stall,
+ * messages arrive two seconds old but look new. Stream messages therefore never renew a lease. A
+ * Sync renews a partition's lease, and a validation response has a lease of its own. Both count
+ * from when the request was *sent*, because the authority read its log after that time. Any delay
+ * in the network, a socket buffer or a blocked event loop then shortens the lease without having to
+ * be measured.
  *
- * 2. A lease holds for the entries that have seen every event. A Sync shows that
- * all events up to its sending have been applied, so an entry that survived them
- * is as good as new. An entry from below a reset has not seen them all: it may
- * only use what is left of its own lease. So a reset takes O(1), and entries are
- * asked for again one by one and not all at once.
+ * 2. A partition's lease covers only the entries that have missed no event. A Sync proves that all
+ * events up to its send time have been applied, so the entries that survived them are still valid.
+ * An entry from before a reset may have missed events and can use only its own lease. A reset
+ * therefore takes O(1), and entries are revalidated one by one instead of all at once.
  *
- * 3. An answer may be overtaken by the event that ends it. Tombstones, marks and
- * cutoffs keep such an answer out. Their number is bounded, and one that is forgotten
- * raises the floor: an answer from below it serves its caller and is not kept.
+ * 3. A revocation event can overtake a "valid" response for the same session. Tombstones, marks and
+ * cutoffs keep such a response out of the cache. Their number is bounded, and evicting one raises
+ * the partition's floor: a response computed before the floor is returned to its caller but not
+ * cached.
  */
 import type { SyncReply, WatchMessage } from "../base/event.js";
 import { ageMs, type Instant } from "../base/instant.js";
@@ -54,22 +52,24 @@ import {
   type Verdict,
 } from "./verdict.js";
 
-/** The greatest age of an answer without a lease: the usual L, in ms. */
+/**
+ * The maximum age of a response that grants no lease, in ms. It equals the default staleness bound.
+ */
 const UNGRANTED_BOUND_MS = 3_000;
 
-/** The bounds of the cache. Each `…Max` is a number of records. */
+/** The cache's limits. Each `…Max` field is a number of records. */
 export interface CacheLimits {
   readonly entriesMax: number;
   readonly tombstonesMax: number;
   readonly marksMax: number;
   readonly cutoffsMax: number;
-  /** The number of sessions whose last own mutation is remembered. */
+  /** The number of sessions for which this client's latest mutation is remembered. */
   readonly ownMutationsMax: number;
   /** The longest lease, in ms, whatever the authority grants. */
   readonly maxStalenessMs: number;
 }
 
-/** The cache of validations. The head of this file says what it rests on. */
+/** The validation cache. The comment at the top of this file explains its design. */
 export class ValidationCache {
   readonly #limits: CacheLimits;
   readonly #entries: EntryTable;
@@ -79,7 +79,10 @@ export class ValidationCache {
   readonly #mutations: MutationApplier;
   readonly #denials = new Denials();
   #log: LogFollower;
-  /** The number of times that everything was forgotten. */
+  /**
+   * The number of times that the whole cache was cleared. Responses to requests from an earlier era
+   * are discarded.
+   */
   #era = 0;
   #lastHeardAt: Instant | undefined;
 
@@ -118,7 +121,7 @@ export class ValidationCache {
     return this.#log.partitions;
   }
 
-  /** The last arrival of a message or of a Sync. It proves nothing, and operators like to know. */
+  /** When the last stream message or Sync response arrived. It is for monitoring only. */
   get lastHeardAt(): Instant | undefined {
     return this.#lastHeardAt;
   }
@@ -128,12 +131,17 @@ export class ValidationCache {
     return this.#entries.values();
   }
 
-  /** Finds the entry of a token, nearly always. Only `hit` and `stale` tell if it may be used. */
+  /**
+   * Finds a token's entry by digest, with rare misses. Only `hit` and `stale` check whether it may
+   * be used.
+   */
   entryOfDigest(digest: string): Entry | undefined {
     return this.#entries.ofDigest(digest);
   }
 
-  /** Returns what has been applied, at most one revision for a partition. */
+  /**
+   * Returns the client's log position: the last applied revision of each partition that has one.
+   */
   position(): readonly Revision[] {
     return this.#log.position();
   }
@@ -143,7 +151,7 @@ export class ValidationCache {
     return this.#log.isFresh(now);
   }
 
-  /** Answers a token from memory as of `now`, or with a miss. */
+  /** Looks up a token at `now`, and returns a hit, a denial or a miss. */
   hit(token: TokenLookup, now: Instant): Hit {
     const denial = this.#denialOf(token.sessionId);
     if (denial !== undefined) return denial;
@@ -159,9 +167,9 @@ export class ValidationCache {
   }
 
   /**
-   * Finds the entry of a token for which no lease holds any more, for call sites
-   * that prefer an old answer to none (S-22). It never finds a session that is
-   * known to have ended, nor an entry from before what the caller has seen.
+   * Finds a token's entry even if its lease has expired, for callers that accept stale results
+   * (S-22). It never returns a session that is known to have ended, or an entry older than
+   * `minRevision`.
    */
   stale(
     token: TokenLookup & { readonly staleMaxMs: number },
@@ -179,7 +187,7 @@ export class ValidationCache {
     return { entry, ageMs: age };
   }
 
-  /** Finds the tenant of a session with a tombstone; empty if its event named none. */
+  /** Returns the tenant in a session's tombstone; an empty string if there is none. */
   tenantOfEnded(sessionId: string): string {
     return this.#known.tombstoneOf(sessionId)?.tenantId ?? "";
   }
@@ -197,11 +205,12 @@ export class ValidationCache {
     };
   }
 
-  /** True if a caller that asks now may be given the answer to an earlier request. */
+  /** True if a new caller may share the response to this request in flight. */
   isJoinable(request: PendingValidation): boolean {
     const { sessionId, tick, era, appliedAtSend, floorAtSend } = request;
     if (era !== this.#era || !this.#order.isAfterAll(sessionId, tick)) return false;
-    // The answer may lack a change heard of since (I10). One of many sessions raises the floor.
+    // The response may miss a change that arrived after the request was sent (I10). A change to a
+    // group of sessions raises the floor, and a change to one session sets its mark.
     const { floor } = this.#log.partition(partitionOf(sessionId));
     if (floor !== undefined && (floorAtSend === undefined || isBelow(floorAtSend, floor))) {
       return false;
@@ -210,7 +219,9 @@ export class ValidationCache {
     return mark === undefined || (appliedAtSend !== undefined && !isBelow(appliedAtSend, mark));
   }
 
-  /** Judges an answer at `now`, for a caller that asked or joined. It changes nothing. */
+  /**
+   * Decides at `now` whether to accept, deny or discard a response. It does not change the cache.
+   */
   judge(request: PendingValidation, reply: ValidationReply, now: Instant): Verdict {
     const age = ageMs(request.sentAt, now);
     if (age > this.#directBoundMs(reply)) return { kind: "discard", cause: "too-old" };
@@ -233,8 +244,8 @@ export class ValidationCache {
   }
 
   /**
-   * Keeps an answer if it may be kept, once for each request. Returns the reason
-   * if it was not; undefined if it was, or if there was nothing to keep.
+   * Caches a response if that is safe. Call it once per request. Returns the reason if an accepted
+   * response was not cached, and undefined otherwise.
    */
   fill(
     request: PendingValidation,
@@ -296,14 +307,14 @@ export class ValidationCache {
     return { events: event === undefined ? [] : [event], resets: [] };
   }
 
-  /** Drops an entry that turned out to be worthless. */
+  /** Drops a session's entry, for example after the authority reported that it has ended. */
   drop(sessionId: string): void {
     this.#entries.drop(sessionId);
   }
 
   /**
-   * Forgets everything, because revisions of another deployment compare with none
-   * that is known here. Requests on their way are void.
+   * Clears the whole cache, for example because another deployment's revisions cannot be compared
+   * with the known ones. Responses to requests in flight will be discarded.
    */
   forgetEverything(): void {
     this.#era += 1;
@@ -321,7 +332,8 @@ export class ValidationCache {
   #denialOf(sessionId: string): Extract<Hit, { kind: "denied" }> | undefined {
     const tombstone = this.#known.tombstoneOf(sessionId);
     if (tombstone === undefined) return undefined;
-    // A request that was on its way during a login must not log the user out.
+    // Report a replaced session as `rotated`, so that a request racing with a login does not log
+    // the user out.
     const outcome = tombstone.end.reason === "replaced" ? "rotated" : "revoked";
     return { kind: "denied", outcome, ended: tombstone.end };
   }
@@ -341,7 +353,10 @@ export class ValidationCache {
     return Math.min(maxStalenessMs, this.#limits.maxStalenessMs);
   }
 
-  /** Returns the greatest age of a direct answer. One that grants no lease may be used for a while. */
+  /**
+   * Returns the maximum age of a response for its own caller. One that grants no lease is still
+   * usable briefly.
+   */
   #directBoundMs(reply: ValidationReply): number {
     const grantedMs = this.#grantedMs(reply.maxStalenessMs);
     return grantedMs > 0 ? grantedMs : this.#grantedMs(UNGRANTED_BOUND_MS);

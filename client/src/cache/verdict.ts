@@ -3,30 +3,42 @@ import { compareRevisions, partitionOf, type Revision } from "../base/revision.j
 import type { SessionEnd, ValidationOutcome, ValidationReply } from "../base/session.js";
 import type { Entry, Facts } from "./entry-table.js";
 
-/** A token that memory is asked about. */
+/** A token to look up in the cache. */
 export interface TokenLookup {
   readonly sessionId: string;
   readonly digest: string;
-  /** The least revision that the answer must have. */
+  /** The oldest revision that the caller accepts. */
   readonly minRevision?: Revision | undefined;
 }
 
-/** A validation on its way. */
+/** A validation in flight. */
 export interface PendingValidation {
   readonly sessionId: string;
-  /** The time from which the entry's lease counts: the answer may be as old as its request. */
+  /**
+   * When the request was sent. The entry's lease counts from this time, because the response may be
+   * that old.
+   */
   readonly sentAt: Instant;
-  /** The place of the request among this client's own mutations. */
+  /** The request's order relative to this client's own mutations. See `MutationOrder`. */
   readonly tick: number;
-  /** The revision that had been applied; an answer from before it is behind. */
+  /**
+   * The client's log position when the request was sent. An older response is discarded as
+   * `behind`.
+   */
   readonly appliedAtSend: Revision | undefined;
-  /** The floor of its partition, which rises by a change that the answer may lack. */
+  /**
+   * The partition's floor when the request was sent. If it has risen, the response may miss a
+   * change.
+   */
   readonly floorAtSend: Revision | undefined;
-  /** The times that everything had been forgotten. A request of an earlier era is void. */
+  /**
+   * The number of times that the cache had been cleared. A response from an earlier era is
+   * discarded.
+   */
   readonly era: number;
 }
 
-/** The answer of memory for a token. */
+/** The result of a cache lookup. */
 export type Hit =
   | {
       readonly kind: "hit";
@@ -41,7 +53,7 @@ export type Hit =
     }
   | { readonly kind: "miss" };
 
-/** The verdict on an answer of the authority. */
+/** The cache's decision about a response from the authority. */
 export type Verdict =
   | {
       readonly kind: "accept";
@@ -54,10 +66,10 @@ export type Verdict =
       readonly outcome: Exclude<ValidationOutcome, "valid">;
       readonly ended: SessionEnd | undefined;
     }
-  /** The answer may not be used at all. The request may be asked again. */
+  /** The response must not be used at all, but the request may be retried. */
   | { readonly kind: "discard"; readonly cause: "too-old" | "behind" | "unusable" };
 
-/** The reason why an answer was not kept. */
+/** The reason why a valid response was not cached. */
 export type FillRefusal =
   | "not-cacheable"
   | "no-position"
@@ -68,17 +80,20 @@ export type FillRefusal =
   | "own-mutation"
   | "newer-answer";
 
-/** True if a revision lies before a bound; false if there is none. */
+/** True if a revision is before `bound`; false if `bound` is undefined. */
 export function isBelow(revision: Revision, bound: Revision | undefined): boolean {
   return bound !== undefined && compareRevisions(revision, bound) < 0;
 }
 
-/** True if an answer is older than what had been applied when it was asked for (I10). */
+/** True if a response is older than the client's log position when the request was sent (I10). */
 export function isBehind(request: PendingValidation, reply: ValidationReply): boolean {
   return reply.asOf !== undefined && isBelow(reply.asOf, request.appliedAtSend);
 }
 
-/** Reads the facts of a VALID answer; undefined if it lacks one that is needed to check it. */
+/**
+ * Extracts the session data from a VALID response; undefined if a required field is missing or
+ * inconsistent.
+ */
 export function factsOf(reply: ValidationReply): Facts | undefined {
   const { session, asOf, issued, validForMs, superseded, authenticationAgeMs, tokenFamily } = reply;
   if (session === undefined || asOf === undefined || issued === undefined) return undefined;

@@ -18,37 +18,43 @@ import { mayConcern } from "./followers.js";
 import { PacedQueue } from "./paced-queue.js";
 
 /**
- * The pause after a request that told neither an end nor a time, in ms. It doubles from the
- * longest that an authority may ask for to half of the usual retention of an ended session.
+ * The retry delay after a poll that returned neither an end nor a deadline, in ms. It doubles from
+ * the longest delay that the authority may request up to half the default retention of an ended
+ * session.
  */
 const RETRY_MIN_MS = 5_000;
 const RETRY_MAX_MS = 5 * 60_000;
-/** The ends that are remembered as told. One is needed only while an older answer is on its way. */
+/**
+ * The number of reported ends to remember. A record is needed only while an older response is in
+ * flight.
+ */
 const NOTIFIED_MAX = 10_000;
 
-/** The parts, the bound and the functions that it uses. */
+/** The dependencies and settings of `AwaitedEnds`. */
 interface AwaitedEndsOptions {
   readonly clock: Clock;
   readonly cache: ValidationCache;
   readonly sessionsMax: number;
-  /** Asks the authority about a session, without a token and without using it. */
+  /** Checks a session with the authority, without a token and without counting as activity. */
   peek(followed: Followed): Promise<ValidationReply>;
   notify(ended: EndedSession): void;
 }
 
-/** A session whose end is awaited. */
+/** A session that is tracked for `onEnded`. */
 interface Awaited {
   readonly facts: Facts;
   timer: Timer | undefined;
   retryMs: number;
-  /** Its expiry, while it can still be recovered. */
+  /** The session's idle expiry, while the session can still be recovered. */
   idledOut: SessionEnd | undefined;
 }
 
 /**
- * Finds the ends of the sessions that were found valid here, each once (P-110). They are kept apart
- * from the cache, which drops entries of sessions that live. Events tell revocations. An expiry has
- * no event, and another service may have used the session, so at its deadline the authority is asked.
+ * Detects the end of each session that this client found valid, and reports it once (P-110).
+ *
+ * The sessions are tracked separately from the cache, which also evicts live sessions. Revocations
+ * arrive as events. An expiry has no event, and another service may have extended the session, so
+ * the authority is polled at the session's deadline.
  */
 export class AwaitedEnds {
   readonly #options: AwaitedEndsOptions;
@@ -67,12 +73,17 @@ export class AwaitedEnds {
     });
   }
 
-  /** The sessions whose ends are awaited, and those given up for lack of room. */
+  /**
+   * The number of tracked sessions, and the number that were dropped because the table was full.
+   */
   get counts(): { readonly sessions: number; readonly dropped: number } {
     return { sessions: this.#sessions.size, dropped: this.#dropped };
   }
 
-  /** Begins with what the cache holds. Until then nothing is kept and nothing asked. */
+  /**
+   * Starts tracking with the sessions that are in the cache. Before this, nothing is tracked or
+   * polled.
+   */
   start(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
@@ -88,7 +99,7 @@ export class AwaitedEnds {
     this.#notified.clear();
   }
 
-  /** Holds the session of an answer about a token, if that is valid. */
+  /** Starts tracking the session in a validation response, if it is valid. */
   onAnswer(request: PendingValidation, reply: ValidationReply): void {
     if (!this.#isStarted) return;
     const { cache, clock } = this.#options;
@@ -96,7 +107,9 @@ export class AwaitedEnds {
     if (verdict.kind === "accept") this.#hold({ facts: verdict.facts, sentAt: request.sentAt });
   }
 
-  /** Tells the ends that events name, and asks where one may have been missed. */
+  /**
+   * Reports the sessions that events have ended, and polls those whose event may have been missed.
+   */
   onChanges({ events, resets }: Changes): void {
     if (this.#sessions.size === 0) return;
     for (const event of events) this.#onEvent(event);
@@ -134,10 +147,11 @@ export class AwaitedEnds {
     this.#sessions.put(awaited);
   }
 
-  /** Asks once. Returns the pause that the authority asked for, in ms. */
+  /** Polls one session. Returns the retry delay that the authority requested, in ms. */
   async #ask(awaited: Awaited): Promise<number> {
     const { cache, clock } = this.#options;
-    // An end is told whatever the family, so any revision does where none is known.
+    // The authority reports an end for any token family, so `issued` can stand in for an unknown
+    // one.
     const { session, issued, tokenFamily = issued } = awaited.facts;
     const request = cache.ask(session.sessionId, instantOf(clock));
     try {
@@ -156,7 +170,8 @@ export class AwaitedEnds {
 
   #onLive(awaited: Awaited, { facts, sentAt }: Grounds): void {
     const { cache, clock } = this.#options;
-    // An answer from below the floor may have been overtaken by an event that nobody heard.
+    // A response from before the floor may predate an event that this client missed, so poll
+    // immediately.
     const isOvertaken = isBelow(facts.asOf, cache.partitions[facts.asOf.partition]?.floor);
     awaited.retryMs = RETRY_MIN_MS;
     this.#askIn(awaited, isOvertaken ? 0 : facts.validForMs - ageMs(sentAt, instantOf(clock)));
@@ -171,14 +186,15 @@ export class AwaitedEnds {
       awaited.idledOut = ended;
       this.#askIn(awaited, recoverableForMs);
     } else if (outcome === "not-found") {
-      // A record goes when its time for a recovery is over.
+      // The authority deletes a record when its recovery window has closed.
       this.#end(awaited, awaited.idledOut ? "expired-idle" : outcome, awaited.idledOut);
     } else if (outcome === "expired-idle" || outcome === "expired-absolute") {
       this.#end(awaited, outcome, ended);
     } else if (outcome === "revoked" || ended?.reason === "replaced") {
       this.#end(awaited, "revoked", ended);
     } else {
-      // It lives with another token family, or an authority of before cannot read the request.
+      // The session is live with another token family, or an older authority cannot parse the
+      // request.
       this.#retry(awaited);
     }
   }
@@ -204,7 +220,8 @@ export class AwaitedEnds {
     this.#unschedule(awaited);
     this.#sessions.drop(session.sessionId);
     this.#notified.set(session.sessionId, true);
-    // The answer may be ahead of its event, and a listener must not find the session valid.
+    // The response can arrive before the event, and a listener must not find the session still
+    // cached.
     this.#options.cache.drop(session.sessionId);
     this.#options.notify({
       session,

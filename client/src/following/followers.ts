@@ -25,60 +25,66 @@ export interface Follow {
   close(): void;
 }
 
-/** The parts and functions that followers use. */
+/** The dependencies and settings of `Followers`. */
 interface FollowersOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly followersMax: number;
-  /** The time for which nobody may be able to say that a session lives, in ms. */
+  /** How long a session may stay unconfirmed before its followers are aborted, in ms. */
   readonly unprovenMaxMs: number;
   readonly queries: SessionQueries;
-  /** Returns the position that the cache has reached in each partition, and the last proof of it. */
+  /** Returns the cache's log position and lease for each partition. */
   partitions(): readonly Pick<PartitionState, "applied" | "lease">[];
-  /** Returns the staleness bound as it is known now, in ms. */
+  /** Returns the current staleness bound, in ms. */
   boundMs(): number;
-  /** True if the events of a tenant arrive. Followers of any other ask once in the bound. */
+  /**
+   * True if the client receives the tenant's events. Followers of other tenants poll once per
+   * staleness bound.
+   */
   isCovered(tenantId: string): boolean;
 }
 
-/** The time until a session is read again that no answer told a time left of, in ms. */
+/** The delay before rereading a session whose remaining lifetime is unknown, in ms. */
 const READ_AGAIN_MS = 60_000;
 
-/** One connection's interest in a session. */
+/** The state of one `follow` call. */
 interface Follower extends FollowerState {
   readonly controller: AbortController;
   readonly backoff: Backoff;
   timer: Timer | undefined;
-  /** True while the timer is that of a reset. Resets that keep coming do not put it off. */
+  /** True while a recheck after a reset is scheduled. Further resets do not postpone it. */
   isAfterReset: boolean;
   session: Session | undefined;
-  /** The authority's time at an instant of ours, as the last answer with a time left tells it. */
+  /**
+   * The authority's clock reading at a local instant, derived from the last response with session
+   * data.
+   */
   authorityTime: { readonly ms: number; readonly at: Instant } | undefined;
   tokenFamily: Revision | undefined;
   /**
-   * The kind of rotation of the token that was heard of since it was last
-   * answered valid. A periodic one retires the token of a session that goes on.
-   * Any other is defensive: it was meant to cut off the holder of the token, and
-   * no later one undoes that.
+   * The kind of rotation seen since the token was last confirmed. After a periodic rotation, the
+   * follower continues. Any other rotation is defensive: it is meant to lock out the token's
+   * holder, and a later periodic rotation does not undo that.
    */
   rotation: "none" | "periodic" | "defensive";
   /**
-   * The recheck on its way, if any. It is `outdated` once something happened that
-   * its answer may not know of: it is then asked again.
+   * The state of the recheck. It becomes `outdated` if something happens that the response in
+   * flight may not reflect, and the recheck is then repeated.
    */
   check: "none" | "running" | "outdated";
-  /** The time of the first recheck without an answer, by the monotonic clock. */
+  /** When the current run of failed rechecks began, on the monotonic clock. */
   unansweredSinceMs: number | undefined;
-  /** An answer from before the last reset may have missed the end. */
+  /** The revision of the last reset. An older response may have missed the session's end. */
   minRevision: Revision | undefined;
 }
 
 /**
- * The followed sessions: one follower for each connection that outlives a request,
- * such as a WebSocket or server-sent events. The event that ends a session ends its
- * followers at once. After a reset an event may have been missed, so followers
- * validate again, spread over the staleness bound so that they do not all ask at
- * once.
+ * Implements `follow`, with one follower for each long-lived connection, such as a WebSocket or an
+ * event stream.
+ *
+ * A revocation event aborts the session's followers immediately. After a reset, an event may have
+ * been missed, so the followers revalidate at random times within the staleness bound to avoid a
+ * burst of calls.
  */
 export class Followers {
   readonly #options: FollowersOptions;
@@ -97,7 +103,9 @@ export class Followers {
     return this.#count;
   }
 
-  /** Starts following. A token that cannot be valid aborts at once. */
+  /**
+   * Starts following a token. If the token is missing or malformed, the signal is already aborted.
+   */
   follow(given: unknown, tenantId: string): Follow {
     const controller = new AbortController();
     const token = Token.charactersOf(given) ?? "";
@@ -138,14 +146,17 @@ export class Followers {
     };
   }
 
-  /** Tells the followers of changes in the log. */
+  /** Rechecks the followers that log events or resets affect. */
   onChanges(changes: Changes): void {
     for (const event of changes.events) this.#onEvent(event);
     const resets = new Set(changes.resets.map(({ partition }) => partition));
     if (resets.size > 0) this.#recheckPartitions(resets);
   }
 
-  /** Ends following where nothing was proved for too long. Called after each Sync, also a failed one. */
+  /**
+   * Aborts the followers of partitions that have had no valid lease for too long. It is called
+   * after every Sync, including a failed one.
+   */
   onSynced(): void {
     const { clock, unprovenMaxMs } = this.#options;
     const look = { now: instantOf(clock), boundMs: this.#options.boundMs(), unprovenMaxMs };
@@ -158,7 +169,7 @@ export class Followers {
     }
   }
 
-  /** Ends all following without aborting anything. */
+  /** Removes all followers without aborting their signals. */
   close(): void {
     this.#isClosed = true;
     for (const follower of this.#all()) this.#remove(follower);
@@ -172,7 +183,7 @@ export class Followers {
       }
       return;
     }
-    // The cache has applied it already: those it did not end are answered from memory.
+    // The cache has already applied the cutoff, so rechecks of unaffected sessions are cache hits.
     for (const follower of this.#all()) {
       if (partitionOf(follower.sessionId) !== event.revision.partition) continue;
       if (mayConcern(event, follower.session)) this.#check(follower);
@@ -196,7 +207,8 @@ export class Followers {
       if (!partitions.has(partition)) continue;
       outdate(follower);
       follower.minRevision = this.#options.partitions()[partition]?.applied;
-      // If the token was rotated since, the trigger of the rotation was missed.
+      // The reset may have hidden a rotation, so the recorded kind of rotation is no longer
+      // reliable.
       follower.rotation = "none";
       if (!follower.isAfterReset) this.#checkIn(follower, randomness.fraction() * boundMs);
       follower.isAfterReset = true;
@@ -250,7 +262,7 @@ export class Followers {
     { session, superseded }: Extract<Validation, { kind: "valid" }>,
     grounds: ValidationResult["grounds"],
   ): void {
-    // An answer about a followed session brings none: the one known keeps its old deadlines.
+    // A response for a followed session carries no session data, so the known deadlines may be old.
     const hasSessionData = session !== follower.session;
     follower.session = session;
     follower.tokenFamily = grounds?.facts.tokenFamily;
@@ -258,24 +270,26 @@ export class Followers {
       const { sentAt: at, facts } = grounds;
       follower.authorityTime = { ms: deadlineMs(session) - facts.validForMs, at };
     }
-    // Asked after that event and still valid: it was the rotation that made this token.
+    // The token is still valid after the event, so that rotation must have issued this very token.
     if (follower.rotation === "defensive") follower.rotation = "none";
-    // Nothing but a periodic rotation leaves a token in its grace.
+    // Only a periodic rotation gives the old token a grace period.
     if (superseded && follower.rotation === "none") follower.rotation = "periodic";
     follower.unansweredSinceMs = undefined;
     follower.backoff.reset();
-    // The authority says if it expired: its clock decides, and uses elsewhere count.
+    // Recheck at the deadline instead of aborting: the authority's clock decides, and activity
+    // elsewhere may have extended the session.
     const leftMs = this.#leftMs(session, grounds, follower.authorityTime);
-    // Syncs may be refused for another tenant's sake: then there is no position, and no event comes.
+    // Syncs may be rejected because of another tenant. Without a log position no events arrive, so
+    // poll.
     const { applied } = this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
     const quietMs = applied && this.#options.isCovered(follower.tenantId) ? leftMs : 0;
     this.#checkIn(follower, Math.max(quietMs, this.#options.boundMs()));
   }
 
   /**
-   * The time that the answer stays true, by durations alone: no clock is shared. A session that
-   * was read tells only the instants of its deadlines, which are compared with others that the
-   * authority told.
+   * Returns how long the session stays valid, without comparing this machine's clock with the
+   * authority's. A session that was read by id has only absolute deadlines, so these are compared
+   * with the authority's time as derived from an earlier response.
    */
   #leftMs(
     session: Session,
@@ -327,17 +341,20 @@ export class Followers {
   }
 }
 
-/** The first deadline of a session, by the authority's clock. */
+/** Returns the earlier of a session's idle and absolute deadlines, on the authority's clock. */
 function deadlineMs({ idleExpiresAtMs, absoluteExpiresAtMs }: Session): number {
   return Math.min(idleExpiresAtMs ?? Infinity, absoluteExpiresAtMs);
 }
 
-/** Marks the recheck on its way, if any, as one whose answer may be older than what happened. */
+/** Marks a recheck in flight as outdated, so that it is repeated. */
 function outdate(follower: Follower): void {
   if (follower.check === "running") follower.check = "outdated";
 }
 
-/** True if an event of many sessions may have ended this one; also if it is not known yet. */
+/**
+ * True if an event for a group of sessions may affect this session, or if the session is not yet
+ * known.
+ */
 export function mayConcern(event: RevocationEvent, session: Session | undefined): boolean {
   if (session === undefined || event.target.kind === "all") return true;
   if (event.tenantId !== session.tenantId) return false;

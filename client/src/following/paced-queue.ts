@@ -1,26 +1,30 @@
 import type { Clock, Timer } from "../base/clock.js";
 
 /**
- * The requests of one round, and the pause before it, in ms: 160 a second at most. That is about
- * three times what 100,000 sessions with an idle timeout of 30 minutes need, and no herd after a reset.
+ * The requests per round and the pause before each round, in ms, which give at most 160 requests
+ * per second. That is about three times what 100,000 sessions with a 30-minute idle timeout need,
+ * and it prevents a burst after a reset.
  */
 const ROUND_MAX = 16;
 const PAUSE_MS = 100;
 
-/** Requests that no request waits for, asked a few at a time in the order they came. */
+/** A FIFO queue of background requests, which are sent a few at a time. */
 export class PacedQueue<Item> {
   readonly #clock: Clock;
   readonly #ask: (item: Item) => Promise<number>;
   readonly #waiting = new Set<Item>();
   #round: Timer | "running" | undefined;
 
-  /** Makes an empty queue. `ask` resolves with the pause that the authority asked for, in ms. */
+  /**
+   * Creates an empty queue. `ask` resolves with the retry delay that the authority requested, in
+   * ms.
+   */
   constructor(clock: Clock, ask: (item: Item) => Promise<number>) {
     this.#clock = clock;
     this.#ask = ask;
   }
 
-  /** Adds an item. One that waits already keeps its place. */
+  /** Adds an item. An item that is already queued keeps its position. */
   add(item: Item): void {
     this.#waiting.add(item);
     if (this.#round === undefined) this.#next(PAUSE_MS);

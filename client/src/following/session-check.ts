@@ -6,9 +6,9 @@ import type { Followed } from "../validating/validation-input.js";
 import type { ValidationResult } from "../validating/validation-result.js";
 import type { Validation } from "../validating/validation.js";
 
-/** The ways to ask about a session. None of them counts as a use. */
+/** The ways to check a followed session. None of them counts as activity. */
 export interface SessionQueries {
-  /** Answers a follower's token from memory; undefined if the authority has to be asked. */
+  /** Validates the follower's token from the cache; undefined on a cache miss. */
   recall(follower: FollowerState): ValidationResult | undefined;
   /** Asks the authority about a token. */
   ask(follower: FollowerState): Promise<ValidationResult>;
@@ -18,39 +18,43 @@ export interface SessionQueries {
   read(follower: FollowerState): Promise<Session>;
 }
 
-/** The knowledge of one follower that a request is made of. */
+/** The follower's state that a check needs. */
 export interface FollowerState {
   readonly tenantId: string;
   readonly token: Token;
   readonly sessionId: string;
-  /** The session as it was last shown; undefined before the first answer. */
+  /** The session as it was last returned; undefined before the first response. */
   readonly session: Session | undefined;
-  /** The family of the followed token; undefined where the authority did not tell it. */
+  /** The followed token's family; undefined if the authority did not report it. */
   readonly tokenFamily: Revision | undefined;
-  /** The kind of rotation of the token that was heard of. */
+  /** The kind of rotation seen since the token was last confirmed. */
   readonly rotation: "none" | "periodic" | "defensive";
-  /** The revision that the last reset led to. */
+  /** The revision of the partition's last reset. */
   readonly minRevision: Revision | undefined;
 }
 
 /**
- * Asks if a followed session goes on.
+ * Checks whether a followed session is still valid. It looks up the token in the cache, and then
+ * asks the authority about the token family, which survives periodic rotations but no other
+ * rotation.
  *
- * Memory is asked by the token, then the authority by the token family: that is a name which
- * no PERIODIC rotation takes away, and any other rotation does. An authority of before tells
- * no family, and a session of before has none. Then the token itself is asked about, and where
- * nothing but a PERIODIC rotation retired it, the session is read by its id.
+ * An older authority reports no family, and a session that it created has none. In that case the
+ * token itself is validated, and if only a periodic rotation retired the token, the session is read
+ * by its id.
  */
 export class SessionCheck {
   readonly #queries: SessionQueries;
-  /** False once the authority said that this service may not read: it would say so each time. */
+  /**
+   * False once the authority has denied this service permission to read sessions, to avoid
+   * repeating the call.
+   */
   #mayRead = true;
 
   constructor(queries: SessionQueries) {
     this.#queries = queries;
   }
 
-  /** Asks once. Rejects for nothing that a caller could expect. */
+  /** Runs one check. Expected failures are returned as results, so it rejects only on a bug. */
   async run(follower: FollowerState): Promise<ValidationResult> {
     const { session, tokenFamily, minRevision } = follower;
     const known = this.#queries.recall(follower);
@@ -59,7 +63,7 @@ export class SessionCheck {
     const answer = await this.#queries.askFollowed({ session, tokenFamily }, minRevision);
     if (!isFamilyUnknown(answer.validation)) return answer;
     const byToken = await this.#byToken(follower);
-    // The session is there: only its oldest tokens are forgotten.
+    // The session still exists, but the authority remembers only its most recent retired tokens.
     const isForgotten = isRotated(answer.validation) && isNotFound(byToken.validation);
     return isForgotten ? answer : byToken;
   }
@@ -67,7 +71,7 @@ export class SessionCheck {
   async #byToken(follower: FollowerState): Promise<ValidationResult> {
     const answer = await this.#queries.ask(follower);
     const { validation } = answer;
-    // A token that was valid and is not found any more was retired long ago, or its session is gone.
+    // If a once valid token is not found, it was retired long ago or its session was deleted.
     const mayBeRetired =
       isRotated(validation) || (isNotFound(validation) && follower.session !== undefined);
     if (!mayBeRetired || follower.rotation !== "periodic") return answer;
@@ -97,9 +101,9 @@ export class SessionCheck {
 }
 
 /**
- * True if the answer is not about the family: ROTATED without an end also stands for a family
- * that the record does not tell, and an authority of before reads the request as one without
- * a token, which is malformed.
+ * True if a response is inconclusive about the token family. The authority also returns ROTATED
+ * without an end if the record has no family. An older authority sees a request without a token and
+ * returns MALFORMED.
  */
 function isFamilyUnknown(answer: Validation): boolean {
   return isRotated(answer) || (answer.kind === "invalid" && answer.outcome === "malformed");

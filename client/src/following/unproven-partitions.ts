@@ -1,31 +1,35 @@
 import { ageMs, type Instant } from "../base/instant.js";
 import type { Lease } from "../cache/partition-state.js";
 
-/** The limits of a look at the partitions. */
+/** The current time and the limits for one check of the partitions. */
 interface CheckLimits {
   readonly now: Instant;
-  /** The staleness bound as it is known now, in ms: a proof is missed from then on. */
+  /** The current staleness bound, in ms. An older lease counts as expired. */
   readonly boundMs: number;
-  /** The time for which proofs may be missed, in ms. */
+  /** How long a lease may stay expired, in ms. */
   readonly unprovenMaxMs: number;
 }
 
 /**
- * Finds the partitions of which the authority has proved nothing for too long: an event may be
- * there that nobody brought.
+ * Finds the partitions whose lease has been expired for too long, and which may therefore have
+ * revocations that this client has not received.
  */
 export class UnprovenPartitions {
-  /** The first look that missed a proof, by partition. A process that stood still has not looked. */
+  /**
+   * For each partition, when a check first found its lease expired. Counting from a check excludes
+   * earlier time in which the process was paused.
+   */
   readonly #sinceMs = new Map<number, number>();
 
-  /** Looks at the last proof of each partition. One that is found is counted anew from now on. */
+  /** Returns the partitions that have been unconfirmed for too long, and restarts their count. */
   find(
     proofs: readonly (Pick<Lease, "sentAt"> | undefined)[],
     { now, boundMs, unprovenMaxMs }: CheckLimits,
   ): ReadonlySet<number> {
     const found = new Set<number>();
     for (const [partition, proof] of proofs.entries()) {
-      // After a reset every follower asks by itself, and without Sync there are no proofs.
+      // Skip a partition without a lease: after a reset, or without Syncs, followers recheck by
+      // themselves.
       if (proof === undefined || ageMs(proof.sentAt, now) <= boundMs) {
         this.#sinceMs.delete(partition);
         continue;

@@ -4,9 +4,8 @@ const DELAY_MIN_MS = 50;
 const DELAY_MAX_MS = 2_000;
 
 /**
- * The delays between attempts: each a random part of a bound that doubles from
- * 50 ms to 2 s. The whole delay is random (full jitter), because the cause that
- * ended one client's stream ended its neighbours' too.
+ * Exponential backoff with a limit that doubles from 50 ms to 2 s. Each delay is a random fraction
+ * of the limit (full jitter), because a failure usually disconnects many clients at once.
  */
 export class Backoff {
   #attempts = 0;
@@ -19,20 +18,20 @@ export class Backoff {
   /** Returns the next delay, in ms. */
   nextMs(): number {
     const boundMs = Math.min(DELAY_MAX_MS, DELAY_MIN_MS * 2 ** this.#attempts);
-    // 2^6 × 50 ms is above the maximum already.
+    // Stop counting at 6, because 2^6 × 50 ms already exceeds the maximum delay.
     this.#attempts = Math.min(this.#attempts + 1, 6);
     return this.#randomness.fraction() * boundMs;
   }
 
-  /** Notes that it works again: the next failure is a first one. */
+  /** Resets the backoff after a success. */
   reset(): void {
     this.#attempts = 0;
   }
 }
 
 /**
- * Returns the pause before starting over, in ms. Without it, two deployments
- * behind one name would make a client start over as fast as it can ask.
+ * Returns the delay before resynchronizing from scratch, in ms. Without it, two deployments behind
+ * one DNS name would make the client start over in a tight loop.
  */
 export function startOverPauseMs(randomness: Randomness): number {
   return DELAY_MAX_MS * (0.5 + randomness.fraction() / 2);

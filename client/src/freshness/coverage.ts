@@ -1,15 +1,16 @@
 import type { Tenants } from "../base/event.js";
 
 /**
- * The tenants whose events were left out of no range that led to the position. A lease is a proof
- * about these alone (P-109).
+ * The tenants for which the client has received every event up to its log position. A lease is
+ * valid only for these tenants (P-109).
  *
- * A request that names tenants is answered for exactly those, or refused. One that names none is
- * answered for what the caller may see at that replica and that moment, and the answer says so.
+ * If a request names tenants, the authority either covers exactly those or rejects it. Otherwise
+ * the response covers the tenants that the caller may access on that instance at that moment, and
+ * lists them.
  */
 export class Coverage {
   readonly #isNamed: boolean;
-  /** Undefined while there is no position. */
+  /** Undefined until the client has a log position. */
   #tenants: Tenants | undefined;
 
   constructor(named: readonly string[]) {
@@ -17,7 +18,7 @@ export class Coverage {
     if (this.#isNamed) this.#tenants = named;
   }
 
-  /** The number of tenants, unless it is all of them. */
+  /** The number of covered tenants, or `"*"` for all. */
   get count(): number | "*" {
     return this.#tenants === "*" ? "*" : (this.#tenants?.length ?? 0);
   }
@@ -27,8 +28,9 @@ export class Coverage {
   }
 
   /**
-   * Learns what a stream or a Sync covers. Returns false if it may not continue the position. An
-   * authority of before does not say, and may have left out any tenant.
+   * Records the tenants that a stream or Sync covers. Returns false if they differ from those of
+   * the current position, which then cannot be continued. An older authority does not report its
+   * coverage, so no tenant counts as covered.
    */
   meet(reported: Tenants = []): boolean {
     if (this.#isNamed) return true;
@@ -36,7 +38,7 @@ export class Coverage {
     return keyOf(this.#tenants) === keyOf(reported);
   }
 
-  /** Forgets what was told, together with the position. */
+  /** Clears the reported coverage when the log position is discarded. */
   forget(): void {
     if (!this.#isNamed) this.#tenants = undefined;
   }

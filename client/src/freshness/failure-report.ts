@@ -9,7 +9,7 @@ import type { Logger } from "../base/logger.js";
  */
 export type FailureCause = FailureReason | ConnectionFailure;
 
-/** The calls that keep memory up to date. */
+/** The two calls that keep the cache up to date. */
 type FreshnessCall = "sync" | "stream";
 
 /** A recorded failure of a Sync or the watch stream. */
@@ -22,9 +22,9 @@ export interface NotedFailure {
 }
 
 /**
- * The causes that last until somebody changes a configuration, a certificate or the authority.
- * A peer that closes the connection without a word may refuse the certificate, or be full:
- * that may pass.
+ * The causes that persist until an operator changes a configuration, a certificate or the
+ * authority. `connection-closed` is not listed: the peer may have rejected the certificate, but it
+ * may also be temporarily full.
  */
 export const LASTING: ReadonlySet<FailureCause> = new Set<FailureCause>([
   "caller-unknown",
@@ -41,17 +41,18 @@ export const LASTING: ReadonlySet<FailureCause> = new Set<FailureCause>([
 ]);
 
 /**
- * The number of Syncs in a row that must fail for a lasting cause. Each goes to the next
- * replica, and one that has yet to read its new configuration speaks for itself alone.
+ * The number of consecutive Syncs that must fail before a cause counts as persistent. Each Sync
+ * goes to the next authority instance, and a single instance may not have reloaded its
+ * configuration yet.
  */
 const LASTING_SYNCS_MIN = 3;
 
-/** The number of lines in the log in a minute, however often the cause changes. */
+/** The maximum number of log lines per minute, however often the cause changes. */
 const LINES_PER_MINUTE = 5;
 
 /**
- * Remembers why memory cannot be kept up to date, and tells the log each change of the cause
- * once. It has no timer: what was held back is told with a later call.
+ * Tracks why Syncs or the watch stream are failing, and logs each change of cause once. It has no
+ * timer, so a rate-limited line is logged on a later call.
  */
 export class FailureReport {
   readonly #clock: Clock;
@@ -68,12 +69,12 @@ export class FailureReport {
     this.#logger = logger;
   }
 
-  /** The last failure, also if all is well since. */
+  /** The last failure, even if the client has since recovered. */
   get last(): NotedFailure | undefined {
     return this.#last;
   }
 
-  /** The error of the last Sync, if it and those before it will not heal by themselves. */
+  /** The last Sync's error, if enough consecutive Syncs have failed for a persistent cause. */
   get lasting(): SessionAuthorityError | undefined {
     return this.#lastingSyncs < LASTING_SYNCS_MIN ? undefined : this.#failing.get("sync");
   }
@@ -95,7 +96,10 @@ export class FailureReport {
     this.#logState();
   }
 
-  /** Tells the log if the cause is another than it was told last. Sync decides: memory needs it. */
+  /**
+   * Logs the cause if it differs from the last one logged. A Sync failure takes precedence, because
+   * the lease depends on Syncs.
+   */
   #logState(): void {
     const error = this.#failing.get("sync") ?? this.#failing.get("stream");
     const cause = error && causeOf(error);
@@ -106,7 +110,8 @@ export class FailureReport {
       this.#logger?.info("receiving revocations from the authority again", { afterMs });
       return;
     }
-    // Of a connection that was not there the message is this library's; others may quote anyone.
+    // Log the message only for connection failures, which the SDK words itself. Other messages come
+    // from the peer and could contain anything.
     const why = error.connectionFailure === undefined ? {} : { why: error.message };
     this.#logger?.warn(
       "cannot receive revocations from the authority; retrying. Cached sessions are " +

@@ -17,10 +17,10 @@ export interface FreshnessCounters {
   resets: Record<string, number>;
 }
 
-/** The log that a stream or a Sync tells of, and the tenants that it covers. */
+/** The deployment that a stream or Sync response comes from, and the tenants that it covers. */
 export type Source = Pick<SyncReply, "deploymentId" | "coverage">;
 
-/** The parts and functions that the Sync loop and the stream loop share. */
+/** The dependencies and callbacks that the Sync loop and the stream loop share. */
 export interface FreshnessContext {
   readonly transport: Transport;
   readonly cache: ValidationCache;
@@ -29,21 +29,27 @@ export interface FreshnessContext {
   readonly logger: Logger | undefined;
   readonly counters: FreshnessCounters;
   readonly failures: FailureReport;
-  /** Builds the next request: this client's names, its position and its deployment. */
+  /** Builds the next request from this client's identity, log position and deployment id. */
   watchCall(): WatchCall;
-  /** Returns the staleness bound as it is known now, in ms. */
+  /** Returns the current staleness bound, in ms. */
   boundMs(): number;
-  /** Learns the bound of the deployment. */
+  /** Records the staleness bound that the authority reported. */
   learnBound(maxStalenessMs: number): void;
-  /** Returns false, and starts over, if deployment or tenants are not those of the position. */
+  /**
+   * Checks that a response has the same deployment and tenants as the position. If not, starts over
+   * and returns false.
+   */
   meetSource(source: Source): boolean;
-  /** Starts over, because the authority does not accept the position. */
+  /** Clears the cache and the log position, because the authority does not accept the position. */
   startOver(cause: string): void;
-  /** Hands the changes to followers and listeners. */
+  /** Passes log events and partition resets on to followers and listeners. */
   report(changes: Changes): void;
 }
 
-/** True if the authority will never accept the position: asking again with it would never end. */
+/**
+ * True if the authority will never accept the client's log position, so retrying with it is
+ * pointless.
+ */
 export function isPositionRefused(error: SessionAuthorityError): boolean {
   return error.reason === "wrong-deployment" || error.reason === "invalid-field";
 }

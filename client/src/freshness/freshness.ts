@@ -21,7 +21,7 @@ export function partitionFreshness(state: PartitionState, now: Instant): Freshne
   return leaseHolds(lease, now) ? "fresh" : "jeopardy";
 }
 
-/** Returns the state of the whole: fresh if every partition is, cold if every one is. */
+/** Returns the overall state: fresh or cold if every partition is, and jeopardy otherwise. */
 export function cacheFreshness(cache: ValidationCache, now: Instant): Freshness {
   if (cache.isFresh(now)) return "fresh";
   return cache.partitions.every((state) => state.applied === undefined) ? "cold" : "jeopardy";

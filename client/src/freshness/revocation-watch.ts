@@ -14,7 +14,7 @@ import { cacheFreshness, type Freshness } from "./freshness.js";
 import { StreamLoop } from "./stream-loop.js";
 import { SyncLoop, type StaleReport } from "./sync-loop.js";
 
-/** The names of this client, as operators see them. */
+/** How this client identifies itself to the authority. */
 interface WatchIdentity {
   readonly tenantIds: readonly string[];
   readonly clientName: string;
@@ -22,7 +22,7 @@ interface WatchIdentity {
   readonly sdkVersion: string;
 }
 
-/** The parts and bounds of the watch. */
+/** The dependencies and settings of a `RevocationWatch`. */
 interface RevocationWatchOptions {
   readonly transport: Transport;
   readonly cache: ValidationCache;
@@ -32,21 +32,24 @@ interface RevocationWatchOptions {
   readonly identity: WatchIdentity;
   /** The longest staleness bound that is accepted from the authority, in ms. */
   readonly maxStalenessMs: number;
-  /** The bound to assume until the authority has told its own, in ms. */
+  /** The staleness bound to assume until the authority reports its own, in ms. */
   readonly initialStalenessMs: number;
-  /** The least bound that intervals and deadlines are made of, in ms. Leases stay as granted. */
+  /**
+   * The smallest bound from which intervals and deadlines are derived, in ms. It never extends a
+   * lease.
+   */
   readonly minStalenessMs: number;
   readonly onChanges: (changes: Changes) => void;
   /** Called when a Sync was applied or failed. */
   readonly onSynced: () => void;
 }
 
-/** The interval at which a caller of `ready` looks again, in ms. Its timer keeps the process alive. */
+/** How often `ready` rechecks the state, in ms. The timer also keeps the process alive. */
 const RECHECK_MS = 1_000;
 
 /**
- * Keeps the cache up to date: Sync for safety, the stream for latency. It starts
- * when it is first needed and goes on until it is closed.
+ * Keeps the cache up to date by running the Sync loop, which guarantees the staleness bound, and
+ * the watch stream, which lowers latency. It starts on first use and runs until it is closed.
  */
 export class RevocationWatch {
   readonly counters: FreshnessCounters = {
@@ -88,7 +91,9 @@ export class RevocationWatch {
     });
   }
 
-  /** The staleness bound as it is known now, in ms, for intervals and deadlines: never a lease. */
+  /**
+   * The current staleness bound, in ms. It is used for intervals and deadlines, never as a lease.
+   */
   get boundMs(): number {
     return this.#boundMs;
   }
@@ -98,7 +103,7 @@ export class RevocationWatch {
     return this.#stream.isOpen;
   }
 
-  /** The deployment that the position comes from; empty until one has answered. */
+  /** The deployment that the log position belongs to; empty until the first response. */
   get deploymentId(): string {
     return this.#deploymentId;
   }
@@ -121,7 +126,7 @@ export class RevocationWatch {
     this.#stream.start();
   }
 
-  /** Ends the stream and every timer. Callers that wait for `ready` are refused. */
+  /** Stops the stream and all timers. Pending `ready` calls reject. */
   close(): void {
     this.#life = "closed";
     this.#sync.close();
@@ -130,11 +135,12 @@ export class RevocationWatch {
   }
 
   /**
-   * Resolves once the cache is fresh, or as fresh as the authority lets it be. Rejects once Syncs
-   * fail for a cause that does not heal by itself: those of before the call say nothing any more.
+   * Resolves once the cache is fresh or the authority has turned caching off. Rejects once Syncs
+   * fail for a persistent cause. Failures from before the call are ignored, because the cause may
+   * have been fixed.
    */
   async ready(signal: AbortSignal | undefined): Promise<void> {
-    // Sync has a connection of its own: without this, the first request would wait for a handshake.
+    // Syncs use a separate connection, so connect now to spare the first validation a handshake.
     this.#options.transport.connect?.();
     this.start();
     const { lasting: before } = this.#failures;
@@ -153,12 +159,12 @@ export class RevocationWatch {
     }
   }
 
-  /** Notes that a call site accepts stale answers, for the authority to know with the next Sync. */
+  /** Records that a caller accepts stale results. The next Sync reports this to the authority. */
   noteStaleAllowed(): void {
     if (!this.#stale.isAllowed) this.#stale = { ...this.#stale, isAllowed: true };
   }
 
-  /** Notes that a stale answer was accepted. */
+  /** Counts a stale result, for the next Sync to report. */
   noteStaleAccept(): void {
     this.#addStaleAccepts(1);
   }
@@ -204,7 +210,10 @@ export class RevocationWatch {
     if (this.#isReady() || this.#failures.lasting !== undefined) this.#wakeAll();
   }
 
-  /** True if the cache is fresh, or the authority stopped caching: a service must start even then. */
+  /**
+   * True if the cache is fresh or the authority has turned caching off, which must not block a
+   * service's startup.
+   */
   #isReady(): boolean {
     return this.#isCachingStopped || this.state() === "fresh";
   }
@@ -267,7 +276,10 @@ export class RevocationWatch {
     return false;
   }
 
-  /** Forgets everything: the position says nothing of another deployment, or of other tenants. */
+  /**
+   * Clears the cache and the log position, which is meaningless for another deployment or other
+   * tenants.
+   */
   #startOver(cause: string): void {
     this.#options.logger?.warn(
       "cannot resume the revocation log; the client is clearing its cache and will resynchronize",

@@ -7,10 +7,10 @@ import type { WatchStream } from "../transport/transport.js";
 import { Backoff, startOverPauseMs } from "./backoff.js";
 import { isPositionRefused, type FreshnessContext } from "./freshness-context.js";
 
-/** The age of a stream, in ms, from which its end counts as a first failure again. */
+/** How long a stream must stay open before the reconnect backoff is reset, in ms. */
 const STEADY_MS = 2_000;
 
-/** The state of one attempt at a stream. After `over` nothing of it is listened to. */
+/** The state of one attempt to open a stream. In the state `over`, its callbacks are ignored. */
 type AttemptState =
   | { readonly state: "opening" }
   | { readonly state: "open"; readonly openedAtMs: number }
@@ -19,24 +19,24 @@ type AttemptState =
 /** One attempt at a stream. */
 interface Attempt {
   readonly hasPosition: boolean;
-  /** Undefined until the transport has returned it. */
+  /** The stream, once `transport.watch` has returned it. */
   stream: WatchStream | undefined;
   phase: AttemptState;
 }
 
 /**
- * Keeps a stream open: whenever it ends, the next continues from the position
- * reached. The stream is for latency alone; nothing here renews a lease.
+ * Keeps a watch stream open, and reopens it from the current log position whenever it ends.
  *
- * When a replica says goodbye, the next stream is opened before the old one is
- * let go. Both may bring the same events: applying them twice changes nothing.
+ * The stream only lowers latency and never renews a lease. When an authority instance sends
+ * `goaway`, the next stream is opened before the old one is closed. Both may deliver the same
+ * events, which is harmless because applying an event is idempotent.
  */
 export class StreamLoop {
   readonly #context: FreshnessContext;
   readonly #backoff: Backoff;
   /** The latest attempt. */
   #current: Attempt | undefined;
-  /** The stream before it, which is kept until a later one is open. */
+  /** The previous stream, which stays open until a newer one has opened. */
   #previous: Attempt | undefined;
   #timer: Timer | undefined;
   #isClosed = false;
@@ -55,7 +55,7 @@ export class StreamLoop {
     this.#open();
   }
 
-  /** Ends every stream and opens one without a position, after a pause. */
+  /** Closes all streams and, after a delay, opens a new one without a log position. */
   restart(): void {
     this.#endAll();
     this.#schedule(startOverPauseMs(this.#context.randomness));
@@ -69,7 +69,7 @@ export class StreamLoop {
 
   #open(): void {
     if (this.#isClosed) return;
-    // If the latest attempt has failed, the stream before it may still bring news.
+    // Keep the previous stream if the latest attempt failed, because it may still deliver events.
     if (this.#current !== undefined) {
       this.#end(this.#previous);
       this.#previous = this.#current;
@@ -89,7 +89,7 @@ export class StreamLoop {
         this.#onEnd(attempt, error);
       },
     });
-    // It may have ended, or have been given up, before it was handed over.
+    // The attempt may have ended or been abandoned before `watch` returned.
     if (this.#current !== attempt) attempt.stream.cancel();
   }
 
@@ -129,7 +129,7 @@ export class StreamLoop {
     if (phase.state === "open" && clock.monotonicMs() - phase.openedAtMs >= STEADY_MS) {
       this.#backoff.reset();
     }
-    // The backoff comes on top: all clients that were refused were told the same pause.
+    // Add backoff to the requested delay, because all rejected clients received the same delay.
     this.#schedule(retryAfterMsOf(error) + this.#backoff.nextMs());
   }
 

@@ -10,27 +10,27 @@ import { isPositionRefused, type FreshnessContext } from "./freshness-context.js
 const JITTER = 0.1;
 const DEADLINE_MIN_MS = 200;
 
-/** The stale answers to report with the next Sync. */
+/** The use of stale results, as reported with each Sync. */
 export interface StaleReport {
-  /** True if any call site accepts stale answers. */
+  /** True if any caller has passed `maxStaleOnErrorMs`. */
   readonly isAllowed: boolean;
-  /** The number of stale answers since the last report. */
+  /** The number of stale results since the last report. */
   readonly accepts: number;
 }
 
-/** The functions that the loop calls beyond those of the context. */
+/** The callbacks that the Sync loop needs in addition to the shared context. */
 interface SyncLoopHooks {
-  /** Takes the stale answers since the last report. */
+  /** Returns the stale report and resets its count. */
   takeStaleReport(): StaleReport;
-  /** Takes back a report that did not arrive: it goes with the next Sync. */
+  /** Restores a report whose Sync failed, so that the next Sync includes it. */
   returnStaleReport(report: StaleReport): void;
   /** Called when a Sync was applied or failed. */
   onSettled(): void;
 }
 
 /**
- * The state of the loop. A Sync is on its way in `asking` alone. An answer whose
- * own `asking` is not the state any more was asked before a restart, and is void.
+ * The state of the loop. A Sync is in flight only in `asking`. If the state object has changed by
+ * the time its response arrives, the loop was restarted or closed and the response is ignored.
  */
 type SyncState =
   | { readonly state: "idle" }
@@ -39,10 +39,9 @@ type SyncState =
   | { readonly state: "closed" };
 
 /**
- * Keeps the lease: sends a Sync every third of the staleness bound, with or
- * without a stream, at most one at a time. A third leaves room for one that
- * fails: its deadline is a quarter of the bound, and the next goes to another
- * replica.
+ * Renews the lease by sending a Sync every third of the staleness bound, one at a time, whether or
+ * not a stream is open. That interval leaves time for one failure: a Sync's deadline is a quarter
+ * of the bound, and the next one goes to another authority instance.
  */
 export class SyncLoop {
   readonly #context: FreshnessContext;
@@ -60,7 +59,7 @@ export class SyncLoop {
     this.#schedule(0);
   }
 
-  /** Voids the Sync on its way, if any. The next one is sent after a pause. */
+  /** Ignores any Sync in flight, and sends the next one after a delay. */
   restart(): void {
     this.#schedule(startOverPauseMs(this.#context.randomness));
   }
@@ -125,7 +124,7 @@ export class SyncLoop {
     this.#context.learnBound(reply.maxStalenessMs);
     this.#backoff.reset();
     this.#context.report(changes);
-    // Without progress there is nothing to be gained by asking at once.
+    // Fetch the remaining events immediately, but only if this Sync made progress.
     const isMoving = hasMore && !isSame(before, cache.position());
     const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
     this.#schedule(isMoving ? 0 : this.#intervalMs() - elapsedMs);
@@ -138,12 +137,15 @@ export class SyncLoop {
       return;
     }
     this.#context.failures.failed("sync", error);
-    // In health one is due every third of the bound: trying as often adds no load.
+    // Cap the backoff at the normal Sync interval, since retrying at that rate adds no load.
     const pauseMs = Math.min(this.#backoff.nextMs(), this.#intervalMs());
     this.#schedule(Math.max(pauseMs, retryAfterMsOf(error)));
   }
 
-  /** Goes on after an unexpected error. Nothing may end the loop: without it there is no lease. */
+  /**
+   * Reschedules after an unexpected error. The loop must never stop, because the lease depends on
+   * it.
+   */
   #recover(thrown: unknown): void {
     const { reason } = toSessionAuthorityError(thrown);
     this.#context.logger?.warn(

@@ -13,12 +13,14 @@ import type {
 } from "../transport/transport.js";
 
 /*
- * The updates of this client's cache that follow from the reply to each mutation. They are
- * applied before the caller's promise resolves, so the cache does not wait for the log to
- * bring the same events.
+ * Derives cache updates from the response to each of this client's own mutations. They are applied
+ * before the caller's promise resolves, so the cache does not have to wait for the same events to
+ * arrive through the log.
  */
 
-/** Lists the sessions that a creation ended to keep the subject within its limit. */
+/**
+ * Returns the cache updates for the sessions that a creation evicted because of a session limit.
+ */
 export function afterCreate(
   reply: Pick<CreateReply, "evicted" | "revision">,
 ): readonly OwnMutation[] {
@@ -27,13 +29,13 @@ export function afterCreate(
   return reply.evicted.filter(isSessionId).map((sessionId) => ({
     kind: "revoked",
     sessionId,
-    // The evictions lie at or before the head that the creation ended at.
+    // The evictions were logged at or before the creation's revision.
     revision,
     end: endedBecause("limit-exceeded"),
   }));
 }
 
-/** Tells that a rotation changed the session, ended it, or replaced it by another. */
+/** Returns the cache update for a rotation, which changed, revoked or replaced the session. */
 export function afterRotate(sessionId: string, reply: RotateReply): readonly OwnMutation[] {
   const { revision, replacedRevision, ended } = reply;
   if (replacedRevision !== undefined) {
@@ -43,7 +45,7 @@ export function afterRotate(sessionId: string, reply: RotateReply): readonly Own
   if (revision !== undefined && ended?.reason === "token-reuse") {
     return [{ kind: "revoked", sessionId, revision, end: ended }];
   }
-  // The revision of a login is the new session's, and says nothing of the one it left behind.
+  // After a login, `revision` belongs to the new session and does not apply to the old one.
   const isSame = reply.session?.sessionId === sessionId;
   if (revision !== undefined && isSame) {
     return [{ kind: "changed", sessionId, revision }];
@@ -51,7 +53,7 @@ export function afterRotate(sessionId: string, reply: RotateReply): readonly Own
   return [{ kind: "uncertain", sessionId }];
 }
 
-/** Tells that a session ended because another one goes on for it. */
+/** Returns the cache updates for a recovery, which replaces the old session with a new one. */
 export function afterRecover(sessionId: string, reply: RecoverReply): readonly OwnMutation[] {
   const { outcome, revision } = reply;
   if (outcome !== "valid" || revision === undefined) return [{ kind: "uncertain", sessionId }];
@@ -60,9 +62,10 @@ export function afterRecover(sessionId: string, reply: RecoverReply): readonly O
 }
 
 /**
- * Tells that a session was ended by this call, and in place of one that was recovered the one that
- * went on for it. If an earlier call had ended it, only the authority knows the reason, so what is
- * cached is marked as out of date. So is a session of which the authority has no record.
+ * Returns the cache update for a revocation. If the named session had been recovered, the update
+ * applies to its successor. If the session was already revoked, only the authority knows the
+ * reason, so the cache entry is invalidated without a tombstone. The same applies if the authority
+ * has no record of the session.
  */
 export function afterRevoke(
   named: string,
@@ -76,14 +79,15 @@ export function afterRevoke(
   return [{ kind: "revoked", sessionId, revision, end }];
 }
 
-/** Tells the same of a logout in the store that the session was imported from. */
+/** Returns the cache update for revoking an imported session by its old id. */
 export function afterRevokeImported(named: string, reply: RevokeReply): readonly OwnMutation[] {
   return afterRevoke(named, reply, { ...endedBecause("user-logout"), initiatingEntity: "user" });
 }
 
 /**
- * Tells a cutoff in the words of the event that the log will bring. By device, it tells only
- * that some sessions of the subject may have ended: the reply does not name them.
+ * Returns the same cutoff event that the log will deliver for a subject's revocation. A revocation
+ * by device invalidates all of the subject's entries instead, because the response does not list
+ * the affected sessions.
  */
 export function afterRevokeSubject(
   call: RevokeSubjectCall,
@@ -115,9 +119,9 @@ export function afterRevokeSubject(
 }
 
 /**
- * Tells the cutoff of each partition in the words of its event. One with an instant drops what is
- * cached instead: the authority may have brought the instant forward to its own time, and only the
- * log says to when.
+ * Returns the cutoff event of each partition for a tenant's revocation. With `createdBeforeMs`, it
+ * invalidates the tenant's entries instead: the authority may have adjusted that time to its own
+ * clock, and only the log has the final value.
  */
 export function afterRevokeTenant(
   call: RevokeTenantCall,

@@ -36,14 +36,18 @@ import type {
 import type { OwnerCondition } from "./owner.js";
 
 /*
- * The kinds of all options of the calls that change and read sessions. Bounds of texts are
- * the authority's, which answers `invalid-field`: a text may come from a user.
+ * The validators for the options of all calls that read or change sessions. String lengths are left
+ * to the authority, which responds with `invalid-field`, because a string may be user input rather
+ * than a programming mistake.
  */
 
 const DEADLINE_MS_MAX = 3_600_000;
 const PAGE_SIZE_MAX = 500;
 const ATTRIBUTES_MAX = 64;
-/** The longest timeout of a policy: 400 days, as browsers allow a cookie. */
+/**
+ * The longest timeout that a policy may have: 400 days, which is also the browsers' limit for
+ * cookies.
+ */
 const TIMEOUT_MS_MAX = 34_560_000_000;
 
 const REQUEST: Shape<RequestOptions> = {
@@ -82,7 +86,7 @@ const REVOCATION: Shape<RevocationOptions> = {
   propagation: oneOf(PROPAGATIONS),
 };
 
-/** The options of `create`. */
+/** The validators for the options of `create`. */
 export const CREATE: Shape<OwnerCondition & CreateDetails> = {
   ...REQUEST,
   ...AUTHENTICATION,
@@ -96,7 +100,7 @@ export const CREATE: Shape<OwnerCondition & CreateDetails> = {
   actor: text,
 };
 
-/** The options of `get` and `history`. */
+/** The validators for the options of `get` and `history`. */
 export const GET: Shape<GetOptions> = {
   ...OWNER,
   keys: narrowing(texts(1, ATTRIBUTES_MAX)),
@@ -104,7 +108,7 @@ export const GET: Shape<GetOptions> = {
   signal,
 };
 
-/** The options of `list`. */
+/** The validators for the options of `list`. */
 export const LIST: Shape<ListOptions> = {
   pageSize: whole(0, PAGE_SIZE_MAX),
   pageToken: text,
@@ -112,7 +116,7 @@ export const LIST: Shape<ListOptions> = {
   signal,
 };
 
-/** The options of `update`. */
+/** The validators for the options of `update`. */
 export const UPDATE: Shape<UpdateOptions> = {
   ...REQUEST,
   ...OWNER,
@@ -122,7 +126,7 @@ export const UPDATE: Shape<UpdateOptions> = {
   invalidateCaches: flag,
 };
 
-/** The options of `rotate`. */
+/** The validators for the options of `rotate`. */
 export const ROTATE: Shape<RotateOptions> = {
   ...REQUEST,
   ...AUTHENTICATION,
@@ -133,29 +137,29 @@ export const ROTATE: Shape<RotateOptions> = {
   device: nested(DEVICE),
 };
 
-/** The options of `recover`. */
+/** The validators for the options of `recover`. */
 export const RECOVER: Shape<RecoverOptions> = {
   ...REQUEST,
   restoreVersion: narrowing(whole(1, Number.MAX_SAFE_INTEGER)),
 };
 
-/** The options of `exchange` and `revokeImported`. */
+/** The validators for the options of `exchange` and `revokeImported`. */
 export const FOREIGN: Shape<RequestOptions> = { ...REQUEST };
 
-/** The ways to name the session that `revoke` ends: one of them. */
+/** The two ways to name the session for `revoke`. Exactly one must be used. */
 export const TARGET: Shape<{ sessionId?: string; token?: TokenLike }> = { sessionId: text, token };
 
-/** The options of `revoke`. */
+/** The validators for the options of `revoke`. */
 export const REVOKE: Shape<RevokeOptions> = { ...REVOCATION, ...OWNER };
 
-/** The options of `revokeSubject`. */
+/** The validators for the options of `revokeSubject`. */
 export const REVOKE_SUBJECT: Shape<RevokeSubjectOptions> = {
   ...REVOCATION,
   exceptSessionId: text,
   deviceId: narrowing(name),
 };
 
-/** The options of `revokeTenant`. */
+/** The validators for the options of `revokeTenant`. */
 export const REVOKE_TENANT: Shape<RevokeTenantOptions> = {
   ...REVOCATION,
   clientId: narrowing(name),

@@ -87,7 +87,7 @@ export class Mutations {
       prefix: options.prefix,
     };
     const session = await this.#calls.transport.get(call, this.#calls.callOptions(options));
-    // An authority of before does not know of owners.
+    // An older authority ignores the owner condition, so check it here too.
     if (!hasExpectedOwner(session, call)) throw sessionNotFound(sessionId);
     return session;
   }
@@ -114,7 +114,7 @@ export class Mutations {
       this.#calls.callOptions(options),
     );
     return {
-      // An authority of before lists those of every device.
+      // An older authority ignores `deviceId`, so filter here too.
       sessions: sessions.filter(({ device }) => deviceId === undefined || device.id === deviceId),
       nextPageToken: nextPageToken === "" ? undefined : nextPageToken,
     };
@@ -201,7 +201,7 @@ export class Mutations {
       const made = this.#calls.transport.recover(call, this.#calls.callOptions(options));
       reply = await this.#calls.orUncertain(made, { kind: "uncertain", sessionId });
     } catch (thrown) {
-      // Nothing went wrong: a browser may lose the token of a session that lives.
+      // This is not an error: a browser may have lost the token of a session that is still live.
       const isLive = thrown instanceof SessionAuthorityError && thrown.reason === STILL_LIVE;
       if (isLive) return { kind: "live" };
       throw thrown;

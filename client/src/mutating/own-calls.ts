@@ -8,16 +8,19 @@ import type { CallOptions, GetCall, Transport } from "../transport/transport.js"
 import type { RequestOptions } from "./mutation-options.js";
 import { expectedOwner, type OwnerCondition } from "./owner.js";
 
-/** The narrowing options that accept `undefined`, as in the first release, and what it means. */
+/**
+ * The options that accept an explicit `undefined` for compatibility with the first release, and its
+ * effect.
+ */
 const IF_UNDEFINED = {
   expectedVersion: "update does not check the version",
   exceptSessionId: "revokeSubject exempts no session",
 } as const;
 
-/** The options of the client, and the one tenant that the calls are for. */
+/** The client's options, plus the tenant that the calls are for. */
 type TenantOptions = ResolvedOptions & { readonly tenantId: string };
 
-/** The parts of a client that its own calls need. */
+/** The dependencies of `OwnCalls`. */
 interface OwnCallParts {
   readonly options: TenantOptions;
   readonly transport: Transport;
@@ -29,9 +32,9 @@ interface OwnCallParts {
 }
 
 /**
- * The common ground of the calls that a client makes for its callers. The cache knows what a call
- * changed before its promise settles: a caller that awaited a revocation is not shown the session
- * again, stream or no stream.
+ * Shared logic for the calls that read and change sessions. It updates the cache before a call's
+ * promise settles, so a caller that awaited a revocation never sees that session as valid again,
+ * even if the watch stream is down.
  */
 export class OwnCalls {
   readonly options: TenantOptions;
@@ -50,7 +53,7 @@ export class OwnCalls {
     this.#warned = warned;
   }
 
-  /** Tells the cache what a call changed. */
+  /** Applies a call's effects to the cache, and notifies followers and listeners. */
   apply(mutations: readonly OwnMutation[]): void {
     const { tenantId } = this.options;
     for (const mutation of mutations) {
@@ -59,7 +62,9 @@ export class OwnCalls {
     }
   }
 
-  /** Waits for a call. If its effect is unknown, the cache is told that it may have had one. */
+  /**
+   * Awaits a call. If it fails with an unknown outcome, applies `mutation` in case it took effect.
+   */
   async orUncertain<T>(call: Promise<T>, mutation: OwnMutation): Promise<T> {
     try {
       return await call;
@@ -70,7 +75,10 @@ export class OwnCalls {
     }
   }
 
-  /** An empty id counts as none: this library's own retries need one to be idempotent. */
+  /**
+   * Returns the caller's request id, or a new one if it is empty: the SDK's retries need one to be
+   * idempotent.
+   */
   requestId({ requestId = "" }: RequestOptions): string {
     return requestId === "" ? this.options.randomness.requestId() : requestId;
   }
@@ -86,7 +94,7 @@ export class OwnCalls {
     this.options.logger?.warn(message, { option });
   }
 
-  /** Returns the deadline and the signal of a call; `waitMs` is what it may take longer than others. */
+  /** Returns a call's deadline and signal. `waitMs` is added to the client's default deadline. */
   callOptions({ deadlineMs, signal }: RequestOptions, waitMs = 0): CallOptions {
     return { deadlineMs: deadlineMs ?? this.options.deadlineMs + waitMs, signal };
   }

@@ -42,20 +42,26 @@ export interface GivenOwner {
   readonly anonymous?: boolean;
 }
 
-/** Reads whose session to create; empty for an anonymous one, which is the default. */
+/**
+ * Returns the subject of a new session, or an empty string for an anonymous one, which is the
+ * default.
+ */
 export function ownerToCreate(options: GivenOwner): string {
   return "subject" in options || "anonymous" in options ? namedOwner(options) : "";
 }
 
-/** Reads the owner that a session must have; empty for nobody's, undefined for anybody's. */
+/**
+ * Returns the required subject: an empty string for anonymous, or undefined if any owner is
+ * accepted.
+ */
 export function expectedOwner(options: OwnerCondition): string | undefined {
   if (!("subject" in options) && options.anonymous !== true) return undefined;
   return namedOwner(options);
 }
 
 /**
- * Refuses `subject: undefined`. It is probably a mistake, such as a login form without a name, and
- * must neither log anybody in nor switch an owner check off.
+ * Rejects `subject: undefined`. It is probably a mistake, such as a login form without a name, and
+ * must neither create a session nor turn off an owner check.
  */
 function namedOwner({ subject, anonymous }: GivenOwner): string {
   if (anonymous === true) {

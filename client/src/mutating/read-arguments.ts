@@ -9,31 +9,31 @@ import type { RevokeCall, RevokeSubjectCall } from "../transport/transport.js";
 import type { DeviceOptions, RevokeSubjectOptions, RotateOptions } from "./mutation-options.js";
 import { ROTATE, TARGET } from "./mutation-shapes.js";
 
-/** A session to end: its id, and the words that name it to the authority. */
+/** A session to revoke: its id, and the target to send to the authority. */
 interface NamedTarget {
   readonly sessionId: string;
   readonly target: RevokeCall["target"];
 }
 
-/** Reads a subject. An empty one is none. */
+/** Validates a subject, which must not be empty. */
 export function readSubject(given: unknown): string {
   return readArgument(given, "subject", name);
 }
 
-/** Reads the id that a session had in another store. It comes from a cookie, and may be any text. */
+/** Validates a session's id in another store. It comes from a cookie, so any string is accepted. */
 export function readForeignId(given: unknown): string {
   return readArgument(given, "foreignId", text);
 }
 
-/** Reads the characters of a token. */
+/** Validates a token argument and returns it as a string. */
 export function readToken(given: unknown): string {
   return Token.charactersOf(readArgument(given, "token", tokenKind)) ?? "";
 }
 
 /**
- * Reads a session id. One of the wrong shape comes from a user's request as likely as from a
- * mistake, so it is answered as the authority would answer; and it is not sent or kept,
- * because it may be a token.
+ * Validates a session id. A malformed id may be user input, so it causes the same `invalid-field`
+ * error that the authority would return. It is neither sent nor stored, because it could be a
+ * token.
  */
 export function readSessionId(given: unknown): string {
   const sessionId = readArgument(given, "sessionId", text);
@@ -50,7 +50,7 @@ export function readSessionId(given: unknown): string {
   });
 }
 
-/** Reads what a browser or a proxy says of a device; of what is too long, the part that is kept. */
+/** Converts device options to a `Device`, truncating or dropping values that are too long. */
 export function readDevice({ id, name, ipAddress, userAgent }: DeviceOptions = {}): Device {
   return {
     id: id ?? "",
@@ -60,13 +60,13 @@ export function readDevice({ id, name, ipAddress, userAgent }: DeviceOptions = {
   };
 }
 
-/** Reads the options of a rotation, which needs a trigger: none may be guessed. */
+/** Validates the options of a rotation. `trigger` is required, because no default would be safe. */
 export function readRotation(given: unknown): RotateOptions {
   const options = readOptions(given, ROTATE);
   return { ...options, trigger: ROTATE.trigger(options.trigger, "trigger") };
 }
 
-/** Reads which session to end; undefined for a token that cannot be one. */
+/** Validates the target of `revoke`; undefined if it is a malformed token. */
 export function readTarget(given: unknown): NamedTarget | undefined {
   const read = readArgument(given, "target", (value, option) =>
     nested(TARGET)(nameInResult(value) ?? value, option),
@@ -85,9 +85,9 @@ export function readTarget(given: unknown): NamedTarget | undefined {
 }
 
 /**
- * Returns the member that names the session in a result of this library: the id of a `Session`, or
- * the token of a creation, rotation, recovery or exchange. In any other target an unknown member is
- * refused, because it may be a misplaced option such as `subject`.
+ * If the target is one of the SDK's own results, extracts the member that names the session: the id
+ * of a `Session`, or the token of a creation, rotation, recovery or exchange. Any other target must
+ * have no unknown members, because one could be a misplaced option such as `subject`.
  */
 function nameInResult(given: unknown): object | undefined {
   if (typeof given !== "object" || given === null) return undefined;
@@ -97,7 +97,7 @@ function nameInResult(given: unknown): object | undefined {
   return "session" in given && "token" in given ? { token: given.token } : undefined;
 }
 
-/** Reads which of a subject's sessions to end. */
+/** Returns which of a subject's sessions to revoke. */
 export function readScope(options: RevokeSubjectOptions): RevokeSubjectCall["scope"] {
   const { exceptSessionId, deviceId } = options;
   if (exceptSessionId !== undefined && deviceId !== undefined) {

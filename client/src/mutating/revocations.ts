@@ -15,14 +15,19 @@ import type { OwnCalls } from "./own-calls.js";
 import { readScope, readSubject, readTarget } from "./read-arguments.js";
 
 /**
- * The time for which a primary of Redis that was replaced may go on answering, in ms, with the
- * settings that the authority's documentation asks for.
+ * How long a replaced Redis primary may keep responding after a failover, in ms, with the Redis
+ * settings that the documentation requires.
  */
 const REPLACED_PRIMARY_MS = 5_000;
 
-/** The knowledge that the revocations of all tenants of a client share. */
+/**
+ * The propagation time that the client has learned from earlier revocations, shared by all its
+ * tenants.
+ */
 export interface LearnedWait {
-  /** The longest time after a revocation in which a cache could accept, as the authority told it. */
+  /**
+   * The longest time that the authority has reported for a revocation to reach every cache, in ms.
+   */
   effectiveWithinMs: number;
 }
 
@@ -92,7 +97,10 @@ export class Revocations {
     return reply;
   }
 
-  /** Waits for a revocation, and learns how long the next one has to wait for `everywhere`. */
+  /**
+   * Awaits a revocation and records its propagation time, which extends later `everywhere`
+   * deadlines.
+   */
   async #timed<T extends { readonly effectiveWithinMs: number }>(call: Promise<T>): Promise<T> {
     const { clock } = this.#calls.options;
     const sentMs = clock.monotonicMs();
@@ -107,7 +115,8 @@ export class Revocations {
 
   #callOptions(options: RevokeOptions): CallOptions {
     if (options.propagation !== "everywhere") return this.#calls.callOptions(options);
-    // Room for an authority that waits until no lease can hold, and no replaced primary answers.
+    // Allow time for the authority to wait until all leases have expired and a replaced Redis
+    // primary has stopped responding.
     const boundMs = 2 * this.#calls.watch.boundMs + REPLACED_PRIMARY_MS;
     return this.#calls.callOptions(options, Math.max(boundMs, this.#learned.effectiveWithinMs));
   }

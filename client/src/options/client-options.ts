@@ -32,7 +32,7 @@ import {
 } from "./kinds.js";
 import { readArgument, readOptions, nested, type Shape } from "./read-options.js";
 
-/** This library's version, as the authority's operators see it. */
+/** The SDK version that is reported to the authority. */
 export const SDK_VERSION = "0.2.0";
 
 /** The options of {@link createSessionClient}. */
@@ -136,13 +136,15 @@ export interface SessionClientOptions {
   readonly transport?: CustomTransport;
 }
 
-/** The options with nothing left out. */
+/** The client's options with all defaults applied. */
 export interface ResolvedOptions {
   readonly target: string;
   readonly watchTarget: string;
   readonly credentials: ClientCredentials;
   readonly serviceKey: ServiceKey | undefined;
-  /** The tenants as requests name them: none means all that the caller may see. */
+  /**
+   * The tenants to name in requests. An empty list means all tenants that the caller may access.
+   */
   readonly tenantIds: readonly string[];
   readonly clientName: string;
   readonly instanceId: string;
@@ -164,25 +166,28 @@ export interface ResolvedOptions {
   readonly transport: Transport | undefined;
 }
 
-/** The staleness bound L to assume until the authority has told its own, in ms. */
+/** The staleness bound L to assume until the authority reports its own, in ms. */
 export const INITIAL_STALENESS_MS = 3_000;
 
-/** The number of cutoffs to remember. Forgetting one is safe: it only costs calls. */
+/** The number of cutoffs to remember. Evicting one is safe and only causes extra calls. */
 const CUTOFFS_MAX = 10_000;
 const OWN_MUTATIONS_MAX = 10_000;
 const FOLLOWERS_MAX = 100_000;
-/** The sessions whose ends are awaited, unless the cache is larger: each takes what an entry does. */
+/**
+ * The number of sessions tracked for `onEnded`, unless the cache is larger. Each costs as much as a
+ * cache entry.
+ */
 const AWAITED_ENDS_MAX = 100_000;
 const TOUCHES_MAX = 100_000;
 
 /**
- * The least L that intervals and deadlines are made of, in ms. With a shorter one a Sync would
- * be given no time to be answered, and the next would follow at once. A lease that is granted
- * for less is not lengthened.
+ * The smallest L from which intervals and deadlines are derived, in ms. With a smaller value, a
+ * Sync would time out before it could be answered and the next would follow immediately. This
+ * minimum never extends a lease.
  */
 export const STALENESS_MIN_MS = 100;
 
-/** The longest L that a deployment may have, in ms. A longer lease is cut to it. */
+/** The largest L that a deployment may have, in ms. A longer lease is shortened to this. */
 const STALENESS_MAX_MS = 60_000;
 
 /** An address of the authority: any gRPC name. */
@@ -190,7 +195,7 @@ const ADDRESS = bytes(1, 1_024);
 
 const NAME = bytes(1, 128);
 
-/** The tenants that one request may name. A service of more asks for all that it may see. */
+/** The number of tenants that one request may name. A service with more tenants uses `"*"`. */
 const TENANTS_MAX = 64;
 
 const TENANTS: Kind<Tenants> = (given, option) => {
@@ -233,7 +238,7 @@ const SERVICE_KEY: Kind<ServiceKey> = (given, option) => {
   );
 };
 
-/** The kinds of the options of a client. */
+/** The validator for each client option. */
 export const CLIENT: Shape<SessionClientOptions> = {
   target: text,
   watchTarget: text,
@@ -271,7 +276,7 @@ export const CLIENT: Shape<SessionClientOptions> = {
   ]),
 };
 
-/** Fills in the defaults and checks every bound, once. Throws `InvalidArgumentError`. */
+/** Validates the client's options and applies the defaults. Throws `InvalidArgumentError`. */
 export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
   const options = readOptions(given, CLIENT);
   const { cacheEntriesMax: entriesMax = 100_000, maxStalenessMs = STALENESS_MAX_MS } = options;
@@ -327,13 +332,13 @@ function tenantIdsOf({ tenantId, tenantIds }: SessionClientOptions): readonly st
   return tenantIds === "*" ? [] : tenantIds;
 }
 
-/** Wraps a logger so that one that throws does not end the loops that keep the promise. */
+/** Wraps a logger so that its exceptions cannot stop the Sync and stream loops. */
 function quiet(logger: Logger): Logger {
   function write(level: keyof Logger, ...args: Parameters<Logger["info"]>): void {
     try {
       logger[level](...args);
     } catch {
-      // There is nobody left to tell.
+      // The logger itself failed, so the error cannot be reported anywhere.
     }
   }
   return {

@@ -3,17 +3,19 @@ import { outOfRange } from "../base/out-of-range.js";
 import { Token, type TokenLike } from "../base/token.js";
 
 /**
- * A kind of value that an argument or option takes. It reads a value once and copies what
- * its caller could change afterwards. What is of another kind throws an
- * `InvalidArgumentError` with the option's name, and never with the value.
+ * A validator for one argument or option. It reads the value once and copies anything that the
+ * caller could mutate later. For an invalid value it throws an `InvalidArgumentError`, which never
+ * shows the value unless it is a number for a numeric option.
  */
 export interface Kind<Value> {
   (given: unknown, option: string): Value;
-  /** True for an option that is refused where it is given and missing: see `narrowing`. */
+  /** True if an explicit `undefined` is an error for this option. See `narrowing`. */
   readonly isNarrowing?: true;
 }
 
-/** Makes a kind of a test. `takes` says in words what it takes. */
+/**
+ * Creates a validator from a predicate. `takes` describes the expected value for the error message.
+ */
 function kind<Value>(takes: string, accepts: (given: unknown) => given is Value): Kind<Value> {
   return (given, option) => {
     if (accepts(given)) return given;
@@ -21,7 +23,7 @@ function kind<Value>(takes: string, accepts: (given: unknown) => given is Value)
   };
 }
 
-/** Makes a kind of number, whose error is a `RangeError` as well. */
+/** Creates a validator for a number. Its error also passes `instanceof RangeError`. */
 function range(takes: string, accepts: (given: unknown) => given is number): Kind<number> {
   return (given, option) => {
     if (accepts(given)) return given;
@@ -34,30 +36,31 @@ function describeNumber(given: unknown): string {
   return typeof given === "number" ? String(given) : describeValue(given);
 }
 
-/** A text of any length: the authority has the bounds. */
+/** Accepts any string. The authority enforces the length limits. */
 export const text: Kind<string> = kind("a string", isText);
 
-/** A text with at least one character, such as a subject. */
+/** Accepts a non-empty string, such as a subject. */
 export const name: Kind<string> = kind(
   "a non-empty string",
   (given): given is string => isText(given) && given !== "",
 );
 
-/** A value of a request's header: a text, or null where the request has none. */
+/** Accepts a request header's value: a string, or null if the header is absent. */
 export const header: Kind<string | null> = kind(
   "a string, or null if the request has no such header",
   (given): given is string | null => given === null || isText(given),
 );
 
 /**
- * A value of a request that is compared, and nothing else: a text, and whatever else is there
- * is none. A parameter that is sent twice arrives as a list, and its sender ends no service.
+ * Reads a request value that is only compared, and turns any non-string into null. A repeated query
+ * parameter arrives as an array, and untrusted input must not make the service throw.
  */
 export const presented: Kind<string | null> = (given) => (isText(given) ? given : null);
 
 /**
- * The kind of an option that narrows a call: without it the call means all sessions, or checks
- * nothing. So a value that is missing by mistake, `{ deviceId: undefined }`, is refused.
+ * Marks an option that narrows a call: without it, the call would affect all sessions or skip a
+ * check. An explicit `undefined`, as in `{ deviceId: undefined }`, is probably a mistake and is
+ * rejected.
  */
 export function narrowing<Value>(of: Kind<Value>): Kind<Value> {
   return Object.assign((given: unknown, option: string) => of(given, option), {
@@ -65,13 +68,13 @@ export function narrowing<Value>(of: Kind<Value>): Kind<Value> {
   });
 }
 
-/** True or false. */
+/** Accepts a boolean. */
 export const flag: Kind<boolean> = kind(
   "true or false",
   (given): given is boolean => typeof given === "boolean",
 );
 
-/** An instant in ms since the Unix epoch. */
+/** Accepts a time in ms since the Unix epoch. */
 export const instant: Kind<number> = (given, option) => {
   if (isWithin(given, 0, 8_640_000_000_000_000)) return given;
   throw new InvalidArgumentError(
@@ -80,20 +83,20 @@ export const instant: Kind<number> = (given, option) => {
   );
 };
 
-/** A function. */
+/** Accepts any function. */
 export const callable: Kind<(...given: never[]) => unknown> = kind("a function", isCallable);
 
-/** A function of a type that the option names. */
+/** Accepts any function, typed as the option's callback. */
 export function callback<Call extends (...given: never[]) => unknown>(): Kind<Call> {
   return kind("a function", (given): given is Call => isCallable(given));
 }
 
-/** A text of a pattern. */
+/** Accepts a string that matches a pattern. */
 export function matching<Text extends string = string>(pattern: RegExp, takes: string): Kind<Text> {
   return kind(takes, (given): given is Text => isText(given) && pattern.test(given));
 }
 
-/** A list of texts that are all of one kind. */
+/** Accepts an array of strings that each pass the `item` validator. */
 export function listOf(
   item: Kind<string>,
   itemsMin: number,
@@ -103,19 +106,19 @@ export function listOf(
     texts(itemsMin, itemsMax)(given, option).map((one) => item(one, option));
 }
 
-/** A token, as this library returned it or as its characters. */
+/** Accepts a `Token` or a string. */
 export const token: Kind<TokenLike> = kind(
   "a token, as a string or a Token object",
   (given): given is TokenLike => Token.charactersOf(given) !== undefined,
 );
 
-/** The signal of an AbortController. */
+/** Accepts an `AbortSignal`. */
 export const signal: Kind<AbortSignal> = withMethods<AbortSignal>("an AbortSignal", [
   "addEventListener",
   "removeEventListener",
 ]);
 
-/** A whole number of a range. */
+/** Accepts an integer from `min` to `max`. */
 export function whole(min: number, max: number): Kind<number> {
   return range(
     `an integer from ${String(min)} to ${String(max)}`,
@@ -123,7 +126,7 @@ export function whole(min: number, max: number): Kind<number> {
   );
 }
 
-/** A number of a range, fractions included. */
+/** Accepts any number from `min` to `max`, including fractions. */
 export function within(min: number, max: number, unit = ""): Kind<number> {
   return range(
     `a number from ${String(min)} to ${String(max)}${unit === "" ? "" : ` ${unit}`}`,
@@ -131,7 +134,7 @@ export function within(min: number, max: number, unit = ""): Kind<number> {
   );
 }
 
-/** A text of so many UTF-8 bytes. */
+/** Accepts a string of `min` to `max` UTF-8 bytes. */
 export function bytes(min: number, max: number): Kind<string> {
   return kind(
     `a string of ${String(min)} to ${String(max)} bytes`,
@@ -140,7 +143,7 @@ export function bytes(min: number, max: number): Kind<string> {
   );
 }
 
-/** One of the names in a table. */
+/** Accepts one of a table's keys. */
 export function oneOf<Name extends string>(table: Readonly<Record<Name, unknown>>): Kind<Name> {
   const names = Object.keys(table);
   return kind(
@@ -149,7 +152,7 @@ export function oneOf<Name extends string>(table: Readonly<Record<Name, unknown>
   );
 }
 
-/** A list of texts, which is copied. */
+/** Accepts an array of strings, and returns a copy. */
 export function texts(itemsMin: number, itemsMax: number): Kind<readonly string[]> {
   const takes = `an array of ${String(itemsMin)} to ${String(itemsMax)} strings`;
   return (given, option) => {
@@ -164,10 +167,10 @@ export function texts(itemsMin: number, itemsMax: number): Kind<readonly string[
   };
 }
 
-/** Methods of authentication: as many as the authority takes, which is asked about no more. */
+/** Accepts up to 16 authentication methods, which is the authority's limit. */
 export const methods: Kind<readonly string[]> = texts(0, 16);
 
-/** A plain object whose values are texts, which is copied. */
+/** Accepts a plain object with string values, and returns a copy. */
 export const textsByName: Kind<Readonly<Record<string, string>>> = (given, option) => {
   const takes = "a plain object whose values are strings";
   if (!isPlainObject(given)) throw wrongValue(option, takes, given);
@@ -179,12 +182,12 @@ export const textsByName: Kind<Readonly<Record<string, string>>> = (given, optio
   return Object.fromEntries(entries);
 };
 
-/** Bytes in a Buffer. */
+/** Accepts a `Buffer`. */
 export const buffer: Kind<Buffer> = kind("a Buffer", (given): given is Buffer =>
   Buffer.isBuffer(given),
 );
 
-/** An object with these methods, which is handed on as it is. */
+/** Accepts an object that has these methods, and returns it without copying. */
 export function withMethods<Value extends object>(
   takes: string,
   methods: readonly (keyof Value & string)[],
@@ -198,7 +201,9 @@ export function withMethods<Value extends object>(
   );
 }
 
-/** True if a value is an object that was written with braces, of whatever realm. */
+/**
+ * True for an object literal or an object without a prototype, including one from another realm.
+ */
 export function isPlainObject(given: unknown): given is Readonly<Record<string, unknown>> {
   if (typeof given !== "object" || given === null) return false;
   const parent: unknown = Object.getPrototypeOf(given);

@@ -2,25 +2,26 @@ import { argumentError, InvalidArgumentError, wrongValue } from "../base/invalid
 import { isPlainObject, type Kind } from "./kinds.js";
 
 /*
- * Reads the arguments of every public function, before anything is done with them. What
- * comes from JavaScript, a form or a header may be anything: a list where a text belongs, an
- * object that throws when it is looked at, a token in the wrong place. So each option has a
- * kind in a table beside its type; what is of another kind, or has no kind, throws an
- * `InvalidArgumentError`; and what is read is a copy that nobody else can change.
+ * Validates the arguments of every public function before they are used.
+ *
+ * Values from JavaScript callers, forms or headers can be anything: an array instead of a string,
+ * an object whose getters throw, or a misplaced token. Each option therefore has a validator
+ * (`Kind`) in a table next to its type. An invalid or unknown option throws an
+ * `InvalidArgumentError`, and valid options are copied so that the caller cannot change them later.
  */
 
 /**
- * The kinds of the options of a call, by their names. An option that is added to the type
- * does not compile without its kind.
+ * A validator for each option of a call. Adding an option to the type without a validator is a
+ * compile error.
  */
 export type Shape<Options> = {
   readonly [Name in keyof Options]-?: Kind<Exclude<Options[Name], undefined>>;
 };
 
-/** The longest name that may be a misspelt option's. A longer one may be a secret. */
+/** The unknown option names that are safe to show in an error. Any other name could be a secret. */
 const NAME_SHAPE = /^[A-Za-z]{1,32}$/;
 
-/** Reads one argument. A value that throws when it is looked at is of no kind. */
+/** Validates one argument. A value that throws when it is read is reported as invalid. */
 export function readArgument<Value>(given: unknown, option: string, kind: Kind<Value>): Value {
   try {
     return kind(given, option);
@@ -33,12 +34,12 @@ export function readArgument<Value>(given: unknown, option: string, kind: Kind<V
   }
 }
 
-/** Reads the options of a call into an object of their own. */
+/** Validates the options of a call and returns a copy. */
 export function readOptions<Options>(given: unknown, shape: Shape<Options>): Options {
   return readArgument(given, "options", shaped(shape, ""));
 }
 
-/** Makes the kind of an object with options of its own, such as `device`. */
+/** Creates the validator for a nested options object, such as `device`. */
 export function nested<Options>(shape: Shape<Options>): Kind<Options> {
   return (given, option) => shaped(shape, `${option}.`)(given, option);
 }
@@ -54,11 +55,11 @@ function shaped<Options>(shape: Shape<Options>, prefix: string): Kind<Options> {
       const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
       if (kind === undefined) throw unknownOption(prefix, name, shape);
       const value = given[name];
-      // An option that is there and undefined stays there: for some that means something.
+      // Keep the key of an explicit `undefined`, because some options distinguish it from absence.
       const isMissing = value === undefined && kind.isNarrowing !== true;
       read[name] = isMissing ? undefined : kind(value, prefix + name);
     }
-    // Each of its members is of the kind that the type of the shape demands.
+    // The cast is safe, because each member has passed the validator for its type.
     return read as Options;
   };
 }

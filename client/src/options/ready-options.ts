@@ -10,5 +10,5 @@ export interface ReadyOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The kinds of these options. */
+/** The validators for the options of `ready`. */
 export const READY: Shape<ReadyOptions> = { signal };

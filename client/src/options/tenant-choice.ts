@@ -2,8 +2,9 @@ import { argumentError } from "../base/invalid-argument.js";
 import { CLIENT } from "./client-options.js";
 
 /**
- * Returns the tenant that a call is for: the one it named, or the only one that is served. No
- * `served` means all. Throws `InvalidArgumentError` for any other call: a tenant is never guessed.
+ * Returns the tenant of a call: the one it names, or else the client's only tenant. An empty
+ * `served` list means all tenants. Throws `InvalidArgumentError` instead of guessing if the tenant
+ * is ambiguous or not served.
  */
 export function chooseTenant(served: readonly string[], named?: string): string {
   if (named === undefined) {
@@ -23,7 +24,7 @@ export function chooseTenant(served: readonly string[], named?: string): string 
   );
 }
 
-/** True if a tenant is among those served. No `served` means all. */
+/** True if the client serves the tenant. An empty `served` list means all tenants. */
 export function isServed(served: readonly string[], tenantId: string): boolean {
   return served.length === 0 ? tenantId !== "" : served.includes(tenantId);
 }

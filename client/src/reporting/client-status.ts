@@ -107,7 +107,7 @@ export interface StatusCounters
   readonly lateAcceptAgeMaxMs: number;
 }
 
-/** The parts that a status is read from. */
+/** The components that `readStatus` reads. */
 interface StatusParts {
   readonly cache: ValidationCache;
   readonly watch: RevocationWatch;
@@ -117,7 +117,7 @@ interface StatusParts {
   readonly awaitedEnds: ClientStatus["awaitedEnds"];
 }
 
-/** Reads the status at `now`. It is a copy, which does not change any more. */
+/** Returns a snapshot of the client's status at `now`. */
 export function readStatus(parts: StatusParts, now: Instant): ClientStatus {
   const { cache, watch, counters } = parts;
   const { lastHeardAt, lateAccepts } = cache;

@@ -1,12 +1,11 @@
 import type { ClientStatus } from "./client-status.js";
 
 /*
- * The list of every metric of a client. docs/reference/metrics.md is generated from it,
- * and a test compares the two with what is really collected.
+ * The list of all SDK metrics. docs/reference/metrics.md is generated from it, and a test compares
+ * both with the metrics that are actually collected.
  *
- * Labels come from closed sets. A session, a token, a subject or a tenant is never
- * one (S-46). Clients of several tenants in one process share the series: their
- * numbers are added up, and of their ages the greatest counts.
+ * Label values come from fixed sets, and are never a session, token, subject or tenant (S-46).
+ * Several clients in one process share each series: counts are summed, and ages use the maximum.
  */
 
 /** A value, and its label if the instrument has one. */
@@ -21,7 +20,7 @@ export interface Instrument {
   /** The name of its label; undefined if it has none. */
   readonly label?: string;
   readonly meaning: string;
-  /** The way to combine the values of several clients. @default their sum */
+  /** How to combine the values of several clients. By default, they are summed. */
   readonly combine?: "max";
   readonly read: (status: ClientStatus) => readonly Sample[];
 }

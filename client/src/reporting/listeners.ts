@@ -3,7 +3,10 @@ import type { Logger } from "../base/logger.js";
 
 type Listener<Event> = (event: Event) => unknown;
 
-/** The listeners of one method. None of them can keep the cache from applying the next event. */
+/**
+ * The listeners registered with one method. A failing listener cannot stop the cache from applying
+ * events.
+ */
 export class Listeners<Event> {
   readonly #method: string;
   readonly #listeners = new Set<{ readonly listener: Listener<Event> }>();
@@ -18,9 +21,9 @@ export class Listeners<Event> {
     return this.#listeners.size;
   }
 
-  /** Adds one, and returns the function that removes it. */
+  /** Adds a listener and returns the function that removes it. */
   add(listener: Listener<Event>): () => void {
-    // A function passed twice is two subscriptions: each has its own end.
+    // Wrap the function, so that adding it twice creates two independent subscriptions.
     const own = { listener };
     this.#listeners.add(own);
     return () => {
@@ -32,7 +35,7 @@ export class Listeners<Event> {
     for (const { listener } of this.#listeners) {
       try {
         const returned = listener(event);
-        // An async function is a listener as well, and its mistake a rejection.
+        // An async listener fails by rejecting instead of throwing.
         if (returned !== undefined) Promise.resolve(returned).catch(this.#onFailed);
       } catch (thrown) {
         this.#onFailed(thrown);

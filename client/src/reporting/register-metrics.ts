@@ -4,11 +4,11 @@ import type { ClientStatus } from "./client-status.js";
 import { INSTRUMENTS, type Instrument } from "./instruments.js";
 
 /*
- * Registers the numbers of `status` as metrics. Nothing is measured twice: the
- * instruments read the same numbers when they are collected.
+ * Exposes the numbers in `status()` as OpenTelemetry metrics. The instruments read those numbers at
+ * collection time, so nothing is counted twice.
  *
- * All clients of a provider are read together. Two clients of one process, such as
- * one for each tenant, would otherwise each overwrite the series of the other.
+ * All clients of a provider are read together. Otherwise two clients in one process would overwrite
+ * each other's series.
  */
 
 type ReadStatus = () => ClientStatus;

@@ -11,12 +11,12 @@ import {
 } from "@opentelemetry/api";
 
 /*
- * Makes the spans of a client: one for a validation that memory could not answer, and one for each
- * attempt at a call. They continue the trace of the service's request and never begin one. Every
- * attribute is written here, and each is from a closed set (S-59).
+ * Creates the client's spans: one for each cache miss, and one for each attempt of a call. They
+ * continue the trace of the service's request and never start a new trace. All span attributes are
+ * set in this file, and their values come from fixed sets (S-59).
  */
 
-/** The answer to a validation, as far as a span tells it. */
+/** The parts of a validation result that a span records. */
 interface TracedAnswer {
   readonly validation: {
     readonly kind: string;
@@ -27,28 +27,30 @@ interface TracedAnswer {
 
 /** The span of one attempt at a call. */
 interface CallSpan {
-  /** The header of W3C Trace Context that names it. */
+  /** The W3C Trace Context header that identifies the span. */
   readonly traceparent: string;
-  /** Ends it with the name of a gRPC status. */
+  /** Ends the span with the name of a gRPC status. */
   end(status: string): void;
 }
 
-/** Returns the span that the code of a context works for, as a list of one or none. */
+/** Returns a context's active span as an array of zero or one elements. */
 export function activeSpans(within = context.active()): readonly Span[] {
   const span = trace.getSpan(within);
   return span !== undefined && isSpanContextValid(span.spanContext()) ? [span] : [];
 }
 
 /**
- * Runs background work outside of any trace. A timer inherits the context that it was set in, so a
- * loop would otherwise belong for good to the request that happened to start it. This holds without
- * a tracer too: the service may have instrumented gRPC itself.
+ * Runs background work outside any trace. A timer inherits the context in which it was set, so a
+ * loop would otherwise stay attached to the request that started it. This is needed even without a
+ * tracer, because the service may have instrumented gRPC itself.
  */
 export function detached<Result>(work: () => Result): Result {
   return context.with(ROOT_CONTEXT, work);
 }
 
-/** Runs `ask` in the span of a miss. That covers retries, and the wait for another's request. */
+/**
+ * Runs `ask` in the span of a cache miss, which includes retries and waiting for a shared request.
+ */
 export async function traceMiss<Answer extends TracedAnswer>(
   tracer: Tracer,
   ask: () => Promise<Answer>,
@@ -68,8 +70,8 @@ export async function traceMiss<Answer extends TracedAnswer>(
 }
 
 /**
- * Starts the span of a call that is made for `parents`; undefined if there is none. A call has one
- * parent, the first that is sampled. The other sampled ones get a link to it.
+ * Starts the span of a call made on behalf of `parents`; undefined if that list is empty. The first
+ * sampled span becomes the parent, and the other sampled spans are linked to the new one.
  */
 export function startCallSpan(
   tracer: Tracer,
@@ -85,7 +87,7 @@ export function startCallSpan(
     { kind: SpanKind.CLIENT, attributes, links },
     trace.setSpan(ROOT_CONTEXT, parent),
   );
-  // The spans of an SDK from before version 1.9 of the API cannot add links.
+  // `addLink` does not exist before version 1.9 of the OpenTelemetry API.
   for (const other of others as Partial<Span>[]) other.addLink?.({ context: span.spanContext() });
   const { traceId, spanId, traceFlags } = span.spanContext();
   return {

@@ -36,24 +36,24 @@ export type ServiceKey = string | (() => string);
 
 const KEEPALIVE_TIME_MS = 20_000;
 const KEEPALIVE_TIMEOUT_MS = 10_000;
-/** grpc-js waits 30 s of its own: so long would a name lead to an address that died. */
+/** With the grpc-js default of 30 s, a name would keep resolving to a dead address for too long. */
 const RESOLUTION_INTERVAL_MS = 1_000;
 const RECONNECT_BACKOFF_MIN_MS = 100;
 const RECONNECT_BACKOFF_MAX_MS = 500;
-/** Room for a page of 500 sessions with 8 KiB of attributes each, and for the rest of it. */
+/** Large enough for a page of 500 sessions with 8 KiB of attributes each. */
 const RECEIVE_BYTES_MAX = 8 * 1024 * 1024;
 
 const ROUND_ROBIN = JSON.stringify({ loadBalancingConfig: [{ round_robin: {} }] });
 
 const COMMON: ChannelOptions = {
-  // A proxy of the environment (http_proxy) is for the way out. Calls to the authority, with
-  // tokens in them, would go through it, those to this machine too.
+  // Ignore `http_proxy`. Otherwise calls that carry tokens would go through the outbound proxy,
+  // even those to this machine.
   "grpc.enable_http_proxy": 0,
   "grpc.service_config": ROUND_ROBIN,
   "grpc.service_config_disable_resolution": 1,
-  // This library retries by itself: with the same request id, within one deadline and a budget.
+  // The SDK retries by itself, with the same request id, one deadline and a retry budget.
   "grpc.enable_retries": 0,
-  // With room for a retry, grpc-js keeps from us whom a call without an answer was sent to.
+  // With a retry buffer, grpc-js does not reveal which peer an unanswered call was sent to.
   "grpc.per_rpc_retry_buffer_size": 0,
   "grpc.keepalive_time_ms": KEEPALIVE_TIME_MS,
   "grpc.keepalive_timeout_ms": KEEPALIVE_TIMEOUT_MS,
@@ -63,13 +63,15 @@ const COMMON: ChannelOptions = {
   "grpc.max_receive_message_length": RECEIVE_BYTES_MAX,
 };
 
-/** Options of the channel for unary calls, which spread over all replicas: a retry goes to the next. */
+/**
+ * The channel options for unary calls. Round-robin sends a retry to the next authority instance.
+ */
 export const CALL_CHANNEL: ChannelOptions = COMMON;
 
 /**
- * Options of the channels for the stream and for Sync. Each has connections of
- * its own, so that a flood of validations or a burst of events delays neither. A
- * Sync after a failed one reaches the next replica.
+ * The channel options for the watch stream and for Syncs. Each has its own connections, so that a
+ * flood of validations or a burst of events delays neither. After a failed Sync, the next one goes
+ * to another authority instance.
  */
 export const FRESHNESS_CHANNEL: ChannelOptions = { ...COMMON, "grpc.use_local_subchannel_pool": 1 };
 
@@ -92,7 +94,7 @@ export function toServiceKey(given: unknown): string | undefined {
 function currentKey(read: () => unknown): string | undefined {
   try {
     const key = read();
-    // A promise is no key, and if it fails, nobody else listens.
+    // A promise is not a valid key. Handle its rejection, which would otherwise crash the process.
     if (typeof key === "object") Promise.resolve(key).catch(() => undefined);
     return toServiceKey(key);
   } catch {
@@ -114,10 +116,8 @@ const EXPLAIN_MISSING_KEY: Listener = {
 };
 
 /**
- * Adds the service key to a channel's options, to be sent in every call. The key
- * goes as metadata and not as call credentials of grpc-js, because those refuse
- * a plaintext connection, such as one to a proxy on the same machine that does
- * the TLS.
+ * Adds the service key to every call of a channel. It is sent as metadata because grpc-js refuses
+ * call credentials on a plaintext connection, such as one to a local proxy that handles TLS.
  */
 export function withServiceKey(
   options: ChannelOptions,

@@ -44,7 +44,7 @@ export interface CustomTransport
   get(call: any, options: CallOptions): Promise<Session>;
 }
 
-/** Returns a transport of the current shape as it is, and wraps one of the older shape. */
+/** Returns a current transport unchanged, and wraps one that was written for the first release. */
 export function adaptTransport(custom: CustomTransport, clock: Clock): Transport {
   const isCurrent = NEWER_METHODS.some(
     (method) => typeof Reflect.get(custom, method) === "function",
@@ -72,7 +72,7 @@ function olderCalls(older: CustomTransport): Omit<Transport, OwnedMethod> {
       return await older.rotate(call, options);
     },
     touch: (uses, options) => older.touch(uses, options),
-    // The caller filters the page by device.
+    // An older transport ignores `deviceId`, so `Mutations.list` filters the page.
     list: (call, options) => older.list(call, options),
     revokeSubject: (call, options) => older.revokeSubject(call, options),
     sync: (call, options) => older.sync(call, options),
@@ -89,9 +89,15 @@ function olderCalls(older: CustomTransport): Omit<Transport, OwnedMethod> {
   };
 }
 
-/** The calls that name a session by its id. The older shape checks neither tenant nor subject. */
+/**
+ * Wraps the calls that name a session by id, because an older transport checks neither tenant nor
+ * subject.
+ */
 function ownedCalls(older: CustomTransport, clock: Clock): Pick<Transport, OwnedMethod> {
-  /** Returns the options for the rest of a change, or undefined if the session is another tenant's. */
+  /**
+   * Returns the call options with the remaining deadline, or undefined if the session is another
+   * tenant's.
+   */
   async function checkTenant(
     call: GetCall,
     options: CallOptions,
@@ -102,7 +108,7 @@ function ownedCalls(older: CustomTransport, clock: Clock): Pick<Transport, Owned
     return { ...options, deadlineMs: endsAtMs - clock.monotonicMs() };
   }
   return {
-    // The caller checks the tenant of the result.
+    // `Mutations.get` checks the tenant of the returned session.
     get: async (call, options) => {
       refuseOwner(call);
       refuseIfGiven({ keys: call.keys, prefix: call.prefix });
@@ -146,7 +152,7 @@ function refuseLifetime({ idleTimeoutMs, absoluteTimeoutMs, notAfterMs }: Lifeti
   refuseIfGiven({ idleTimeoutMs, absoluteTimeoutMs, notAfterMs });
 }
 
-/** Refuses a call with an option that the older shape would silently ignore. */
+/** Rejects a call with an option that a first-release transport would silently ignore. */
 function refuseIfGiven(options: Readonly<Record<string, unknown>>): void {
   const given = Object.keys(options).find((name) => options[name] !== undefined);
   if (given !== undefined) throw unsupported(given);

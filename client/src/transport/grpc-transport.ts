@@ -78,7 +78,8 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
     clock,
     open: () => {
       const client = new SessionServiceClient(target, channelCredentials, callChannel);
-      // The first shares its connections with others of this process, dead ones too.
+      // The first channel shares connections with other clients in this process. A replacement
+      // needs its own, because the shared ones may be dead.
       callChannel = freshness;
       return client;
     },
@@ -92,15 +93,15 @@ export function createGrpcTransport(options: GrpcTransportOptions): Transport {
   const syncs = new RedialingChannel({
     clock,
     open: () => new RevocationServiceClient(target, channelCredentials, freshness),
-    // A Sync goes out every second or so: it is the first to hear that a peer is back.
+    // Syncs are sent about once per second, so they are the first to notice that a peer is back.
     onAnswered: (peer, sentAtMs) => {
       sessions.answeredElsewhere(peer, sentAtMs);
     },
     onReplaced: (sinceMs) => {
-      // A Sync over the dead path has no answer to wait for.
+      // Abort the Sync on the dead connection, since its response will never arrive.
       syncOnItsWay.abort();
       sessions.redialUnlessHeardSince(sinceMs);
-      // The stream went over it too. Resuming it costs one call.
+      // A stream to the same target is probably dead too, and reopening it costs only one call.
       if (watchTarget !== target) return;
       streams.replace();
       endStream?.();
@@ -195,7 +196,7 @@ async function getSession(
       (client) =>
       (...rest) =>
         client.getSession(request, ...rest),
-    // An authority of before sends all attributes.
+    // An older authority ignores the attribute filter, so apply it here too.
     read: ({ session }: GetSessionResponse) =>
       fromSession(
         session && { ...session, attributes: selectAttributes(session.attributes, request) },
@@ -260,7 +261,7 @@ function mutations(
   };
 }
 
-/** The changes of sessions that may be named by their public ids. */
+/** Builds the mutations that can name a session by its public id and so need an owner check. */
 function ownedMutations(
   parts: CallParts<SessionServiceClient>,
 ): Pick<Transport, "update" | "revoke"> {
@@ -305,7 +306,7 @@ function ownedMutations(
   };
 }
 
-/** Makes the calls that name a session by its id in another store. */
+/** Builds the transport methods that name a session by its id in the store it was imported from. */
 function migrationCalls(
   parts: CallParts<SessionServiceClient>,
 ): Pick<Transport, "exchange" | "revokeImported"> {

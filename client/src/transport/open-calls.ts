@@ -1,17 +1,17 @@
 /**
- * The calls on their way. They are ended when the client closes, because each
- * holds a timer and a socket.
+ * Tracks the calls in flight, so that closing the client can cancel them. Each holds a timer and a
+ * socket.
  */
 export class OpenCalls {
   readonly #ends = new Set<() => void>();
   #isClosed = false;
 
-  /** True once `endAll` was called: nothing may be sent any more. */
+  /** True once `endAll` has been called. No further calls may be sent. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
-  /** Adds a call that was sent; `end` ends it. */
+  /** Registers a call in flight with the function that cancels it. */
   add(end: () => void): void {
     this.#ends.add(end);
   }
@@ -21,7 +21,7 @@ export class OpenCalls {
     this.#ends.delete(end);
   }
 
-  /** Ends every call that was added and not deleted. */
+  /** Cancels all calls in flight. */
   endAll(): void {
     this.#isClosed = true;
     for (const end of [...this.#ends]) end();

@@ -5,21 +5,21 @@ import { asKnown } from "./retry.js";
 import type { CallOptions, GetCall, RevokeReply } from "./transport.js";
 
 /**
- * The fields in which a change names its session. An authority that compares no owners does not
- * know the field of an `owned` one: it finds no session named, and refuses the call.
+ * Which request field carries the session id. An older authority without owner checks does not know
+ * the `owned` field, so it sees no session id and rejects the call instead of skipping the check.
  */
 export type Naming = "owned" | "plain";
 
-/** The steps of a change that is kept to the owner of a session. */
+/** The steps of a mutation that is restricted to a session's owner. */
 interface OwnedChange<Reply> {
   readonly session: GetCall;
   readonly change: (naming: Naming, options: CallOptions) => Promise<Reply>;
   readonly read: (options: CallOptions) => Promise<Session>;
-  /** Answers for a session that is not there, or another owner's. */
+  /** Produces the result for a session that does not exist or belongs to another owner. */
   readonly notFound: () => Reply;
 }
 
-/** The answer to a revocation where there is no such session, or it is another owner's. */
+/** The result of revoking a session that does not exist or belongs to another owner. */
 export const NOTHING_FOUND: RevokeReply = {
   found: false,
   alreadyRevoked: false,
@@ -28,13 +28,14 @@ export const NOTHING_FOUND: RevokeReply = {
   effectiveWithinMs: 0,
 };
 
-/** The fields that an authority which compares no owners finds missing. */
+/** The fields that an older authority without owner checks reports as missing. */
 const MISSING_BEFORE: ReadonlySet<string | undefined> = new Set(["target", "session_id"]);
 
 /**
- * Changes a session that is named by its public id, if it is its owner's, at an authority of any
- * version. One that compares no owners refuses, and the session is read and compared here. It
- * cannot pass to another owner in between: its tenant and subject are for good.
+ * Changes a session by its public id only if it has the expected owner, with any version of the
+ * authority. An older authority without owner checks rejects the first attempt, and the SDK then
+ * reads the session and compares the owner itself. There is no race, because a session's tenant and
+ * subject never change.
  */
 export async function changeOwned<Reply>(
   clock: Clock,
@@ -51,7 +52,7 @@ export async function changeOwned<Reply>(
   } catch (thrown) {
     const refusal = toSessionAuthorityError(thrown);
     if (!isFromBefore(refusal)) throw thrown;
-    // An attempt before may have reached an authority that compares owners.
+    // An earlier attempt may have been applied by a newer authority instance.
     isUnknown = refusal.applied === "unknown";
   }
   try {
@@ -71,12 +72,12 @@ export async function changeOwned<Reply>(
   }
 }
 
-/** True if a session is of the tenant, and of the subject if one was given, that a call names. */
+/** True if a session belongs to the call's tenant and, if the call names one, to its subject. */
 export function hasExpectedOwner(session: Session, { tenantId, subject }: GetCall): boolean {
   return session.tenantId === tenantId && (subject === undefined || session.subject === subject);
 }
 
-/** The failure of a call on a session that is not there, as the authority words it. */
+/** Creates the same `session-not-found` error that the authority would return. */
 export function sessionNotFound(sessionId: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "session-not-found",

@@ -1,22 +1,22 @@
 /**
- * A channel to the authority that is dialled again when nobody answers on it.
+ * A gRPC channel to the authority that reconnects when its peer stops responding.
  *
- * A peer may go without a word: a machine that lost its power, or a middlebox
- * that forgot the connection. TCP keeps trying for minutes, and keepalive needs
- * 30 s to be sure. Until then every call on that connection waits out its
- * deadline, although the authority may be there and would take a new connection.
+ * A peer can disappear silently, for example if a machine loses power or a middlebox drops the
+ * connection. TCP retries for minutes and keepalive needs 30 s. Until then, every call on that
+ * connection times out, even if the authority would accept a new connection.
  *
- * So the channel counts calls that one peer let run out. Two in a row, the second
- * sent after the first had run out, are taken for a dead connection; one slow
- * moment is not enough, however many calls it holds up. One is enough where the
- * same peer has answered on another channel since.
+ * The channel therefore tracks timeouts per peer. It considers a connection dead after two
+ * consecutive timeouts, if the second call was sent after the first had timed out. One stall is not
+ * enough, however many calls it affects. A single timeout is enough if the same peer has since
+ * responded on another channel.
  *
- * The next channel is dialled beside the present one and takes its place when it
- * has shaken hands with somebody. Until then there is another dial every second,
- * because a network that heals does not revive what was dialled while it was dead.
- * A peer that shakes hands and then says nothing is slow and not gone. It is not
- * dialled over and over: the time until the next dial doubles, from 2 s to 8 s,
- * until somebody answers.
+ * A new channel is dialled alongside the current one, and replaces it after a successful handshake.
+ * Until then another dial starts every second, because a connection attempt made during a network
+ * failure does not recover when the network does.
+ *
+ * A peer that completes handshakes but does not respond to calls is slow rather than gone. To avoid
+ * redialling it constantly, the delay between replacements doubles from 2 s to 8 s until a response
+ * arrives.
  */
 import {
   type ChannelInterface,
@@ -28,53 +28,64 @@ import {
 import type { Clock, Timer } from "../base/clock.js";
 
 const DIAL_INTERVAL_MS = 1_000;
-/** The dials on their way at once: a handshake may take as many intervals. */
+/**
+ * The maximum number of concurrent dials, which gives each handshake this many intervals to
+ * complete.
+ */
 const DIALS_MAX = 4;
 const PATIENCE_MIN_MS = 2_000;
 const PATIENCE_MAX_MS = 8_000;
 
-/** The codes of failures that do not show that the peer is there. */
+/** The status codes that do not prove that the peer is reachable. */
 const SILENT_ABOUT_PEER: ReadonlySet<Code> = new Set([Code.UNAVAILABLE, Code.CANCELLED]);
 
-/** The functions of a client of grpc-js that a channel needs. */
+/** The methods of a grpc-js client that the channel uses. */
 interface Dialled {
   close(): void;
   getChannel(): Pick<ChannelInterface, "getConnectivityState" | "watchConnectivityState">;
 }
 
-/** The parts of a redialing channel. */
+/** The dependencies and callbacks of a `RedialingChannel`. */
 interface RedialingChannelOptions<Client> {
   readonly clock: Clock;
-  /** Opens a channel that shares no connection with the one before. */
+  /** Opens a channel that shares no connection with the previous one. */
   open(): Client;
-  /** Called when another channel took the place of one that had been silent since `sinceMs`. */
+  /** Called after replacing a channel that had been unresponsive since `sinceMs`. */
   readonly onReplaced?: (sinceMs: number) => void;
   /** Called when `peer` answered a call that was sent at `sentAtMs`. */
   readonly onAnswered?: (peer: string, sentAtMs: number) => void;
 }
 
-/** One call on the channel. Its caller calls exactly one of the two methods, once. */
+/**
+ * One call on the channel. The caller must report its result with exactly one of the two methods.
+ */
 interface ChannelCall<Client> {
   readonly client: Client;
-  /** Notes that the call ended, with an error of `peer` or of grpc-js; null is a success. */
+  /**
+   * Records that the call completed. `error` comes from the peer or from grpc-js, and is null on
+   * success.
+   */
   ended(peer: string, error: ServiceError | null): void;
-  /** Notes that the deadline passed without a word of `peer`. */
+  /** Records that the deadline passed without a response from `peer`. */
   ranOut(peer: string): void;
 }
 
-/** The channel that the head of this file describes. */
+/**
+ * A channel that replaces unresponsive connections. The comment at the top of this file has the
+ * rules.
+ */
 export class RedialingChannel<Client extends Dialled> {
   readonly #options: RedialingChannelOptions<Client>;
   #client: Client;
-  /** By silent peer, the time at which the first call ran out that it left without an answer. */
+  /** For each unresponsive peer, the time of its first timeout since its last response. */
   #silentSinceMs = new Map<string, number>();
   #replacedAtMs = Number.NEGATIVE_INFINITY;
-  /** The replacements since somebody answered. */
+  /** The number of channel replacements since the last response. */
   #vainReplacements = 0;
   /** The times of the last call and of the last answer. */
   #calledAtMs = Number.NEGATIVE_INFINITY;
   #heardAtMs = Number.NEGATIVE_INFINITY;
-  /** The dials on their way, oldest first, and the timer of the next one. */
+  /** The dials in progress, oldest first. */
   readonly #dials: Client[] = [];
   #nextDial: Timer | undefined;
   /** True from `connect` until the first call. */
@@ -86,12 +97,12 @@ export class RedialingChannel<Client extends Dialled> {
     this.#client = options.open();
   }
 
-  /** The client of the present channel. */
+  /** The client of the current channel. */
   get client(): Client {
     return this.#client;
   }
 
-  /** Connects before the first call, which then waits for no handshake. */
+  /** Connects ahead of the first call, so that the call does not wait for a handshake. */
   connect(): void {
     this.#isEarly = !this.#isClosed && this.#calledAtMs === Number.NEGATIVE_INFINITY;
     if (this.#isEarly) this.#client.getChannel().getConnectivityState(true);
@@ -119,8 +130,8 @@ export class RedialingChannel<Client extends Dialled> {
   }
 
   /**
-   * Notes that a peer answered a call on another channel, sent at `sentAtMs`. It says nothing of
-   * any other peer.
+   * Records that a peer responded on another channel to a call sent at `sentAtMs`. If that peer is
+   * unresponsive on this channel, this channel redials.
    */
   answeredElsewhere(peer: string, sentAtMs: number): void {
     if (this.#isEarly && this.#hasFailed()) this.#connectAnew();
@@ -128,18 +139,18 @@ export class RedialingChannel<Client extends Dialled> {
     if (sinceMs !== undefined && sentAtMs >= sinceMs) this.#redial();
   }
 
-  /** Dials again if the channel is in use and has heard nothing since `sinceMs`. */
+  /** Redials if the channel is in use and has received no response since `sinceMs`. */
   redialUnlessHeardSince(sinceMs: number): void {
     if (this.#isEarly) this.#connectAnew();
     if (this.#calledAtMs > Number.NEGATIVE_INFINITY && this.#heardAtMs < sinceMs) this.#redial();
   }
 
-  /** Opens a new channel in place of the old one. Calls on the old one end as they may. */
+  /** Replaces the channel immediately. Calls on the old one are left to complete or fail. */
   replace(): void {
     if (!this.#isClosed) this.#take(this.#options.open());
   }
 
-  /** Closes the channel, for good. */
+  /** Closes the channel permanently. */
   close(): void {
     this.#isClosed = true;
     this.#isEarly = false;
@@ -152,7 +163,10 @@ export class RedialingChannel<Client extends Dialled> {
     return state === connectivityState.TRANSIENT_FAILURE;
   }
 
-  /** Replaces an early connection from an outage, on which the first call after it would fail. */
+  /**
+   * Replaces a connection that `connect` attempted during an outage, which would fail the first
+   * call.
+   */
   #connectAnew(): void {
     this.replace();
     this.connect();
@@ -193,7 +207,10 @@ export class RedialingChannel<Client extends Dialled> {
     this.#awaitHandshake(client);
   }
 
-  /** Connects a dial and waits. One that was closed is left alone: asked, it would connect again. */
+  /**
+   * Starts a dial and waits for its handshake. A closed dial is skipped, because querying it would
+   * reconnect it.
+   */
   #awaitHandshake(client: Client): void {
     if (!this.#dials.includes(client)) return;
     const channel = client.getChannel();

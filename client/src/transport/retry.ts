@@ -9,10 +9,11 @@ const TOKENS_PER_SUCCESS = 0.1;
 const BACKOFF_STEP_MS = 20;
 
 /**
- * The number of retries that a client may still make. Ten tokens are the reserve.
- * A failure takes one, a success returns a tenth, and retries stop while half or
- * less of the reserve is left. So an authority in trouble is not sent three times
- * its load. It is the retry throttling of gRPC itself (gRFC A6).
+ * Limits a client's retries with gRPC's retry throttling (gRFC A6).
+ *
+ * The budget holds ten tokens. A failure costs one, a success refunds a tenth, and retries stop
+ * while five or fewer are left. This keeps retries from tripling the load on a struggling
+ * authority.
  */
 export class RetryBudget {
   #tokens = TOKENS_MAX;
@@ -37,10 +38,11 @@ export interface RetryContext {
 }
 
 /**
- * Tries a call up to three times, within one deadline. Only a call that failed as
- * UNAVAILABLE is tried again: any other failure is an answer, or the call may
- * still be doing its work. `round_robin` hands each attempt to the next replica. A pause
- * that the authority asks for is kept; one that the deadline does not leave is told.
+ * Attempts a call up to three times within one deadline.
+ *
+ * Only UNAVAILABLE is retried: any other failure is final, or the call may still be running.
+ * `round_robin` sends each attempt to the next authority instance. A retry delay that the authority
+ * requests is honoured; if it does not fit in the deadline, the error is thrown with that delay.
  */
 export async function withRetries<T>(
   context: RetryContext,
@@ -73,8 +75,8 @@ export async function withRetries<T>(
 }
 
 /**
- * Marks the error as of unknown effect if any attempt was. The last attempt may have changed
- * nothing while an earlier one still arrives.
+ * Sets `applied` to `unknown` if any attempt had an unknown outcome. Even if the last attempt
+ * changed nothing, an earlier one may still take effect.
  */
 export function asKnown(error: SessionAuthorityError, isUnknown: boolean): SessionAuthorityError {
   if (!isUnknown || error.applied === "unknown") return error;

@@ -13,10 +13,10 @@ import {
 import type { CallOptions, SyncCall, WatchCall, WatchListener, WatchStream } from "./transport.js";
 import { callOnce, type CallParts, toCallError } from "./unary-call.js";
 
-/** The reason of a call that was ended because its connection was found dead. */
+/** The message for a call that was ended because its connection stopped responding. */
 export const DEAD_PATH = "the connection to the authority stopped responding and was replaced";
 
-/** Sends one Sync, which is never tried again by itself. */
+/** Sends one Sync without retries. */
 export async function sendSync(
   parts: CallParts<RevocationServiceClient>,
   call: SyncCall,
@@ -32,7 +32,10 @@ export async function sendSync(
   });
 }
 
-/** Opens a stream. Its `end` ends it as if the connection had been lost. */
+/**
+ * Opens a watch stream. Calling `end` on the result terminates it as if the connection had been
+ * lost.
+ */
 export function openWatch(
   client: RevocationServiceClient,
   call: WatchCall,
@@ -56,7 +59,7 @@ export function openWatch(
       end(toSessionAuthorityError(thrown));
     }
   });
-  // After a cancel the error still comes, and nobody listening would end the process.
+  // grpc-js emits an error even after a cancel, and an unhandled error would crash the process.
   stream.on("error", (error: ServiceError) => {
     end(toCallError("WatchRevocations", error, { client, call: stream }));
   });

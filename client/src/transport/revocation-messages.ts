@@ -21,7 +21,7 @@ import {
   toRevision,
 } from "./wire-values.js";
 
-/** Writes a request to watch the log. */
+/** Encodes a WatchRevocations request. */
 export function toWatchRequest(call: WatchCall): wire.WatchRevocationsRequest {
   return {
     position: call.position.map(toRevision),
@@ -33,7 +33,7 @@ export function toWatchRequest(call: WatchCall): wire.WatchRevocationsRequest {
   };
 }
 
-/** Writes a request for a Sync. */
+/** Encodes a SyncRevocations request. */
 export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
   return {
     ...toWatchRequest(call),
@@ -42,7 +42,7 @@ export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
   };
 }
 
-/** Reads the reply to a Sync. A reply without a bound grants no lease. */
+/** Decodes a Sync response. A response without a staleness bound grants no lease. */
 export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncReply {
   return {
     ranges: response.ranges.map(fromRange),
@@ -56,9 +56,8 @@ export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncRe
 }
 
 /**
- * Reads a message of the stream; undefined if its kind is unknown here. A newer
- * authority may send such messages. None of the log is lost by passing over one:
- * the ranges of the messages that follow show what is missing.
+ * Decodes a stream message; undefined for an unknown kind, which a newer authority may send.
+ * Skipping it is safe, because the ranges of later messages reveal any gap in the log.
  */
 export function fromWatchResponse(
   response: wire.WatchRevocationsResponse,
@@ -111,9 +110,9 @@ function fromResetReason(reason: wire.ResetReason): ResetReason {
 }
 
 /**
- * Reads an event of the log. A kind or target that is unknown here comes from a
- * newer authority. It is read as a change, of everything if the target is
- * unknown, so that the cache drops every entry it may concern.
+ * Decodes a log event. An unknown kind or target comes from a newer authority. It is treated as a
+ * change (to all sessions, if the target is unknown), so that the cache drops every entry that it
+ * could affect.
  */
 function fromEvent(event: wire.RevocationEvent): RevocationEvent {
   const target = fromTarget(event);

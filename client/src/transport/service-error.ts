@@ -15,8 +15,8 @@ import {
 import { fromDuration } from "./wire-values.js";
 
 /**
- * Maps the contract's reasons to this library's. `applied` is `no` if the contract says that
- * such a call changed nothing.
+ * Maps the gRPC API's error reasons to the SDK's. `applied` is `no` if the API guarantees that the
+ * call changed nothing.
  */
 const REASONS: ReadonlyMap<string, { reason: FailureReason; applied: "no" | "unknown" }> = new Map(
   Object.entries({
@@ -54,7 +54,10 @@ const REASONS: ReadonlyMap<string, { reason: FailureReason; applied: "no" | "unk
   } satisfies Record<string, { reason: FailureReason; applied: "no" | "unknown" }>),
 );
 
-/** Maps the codes of failures that no authority of ours sent: a proxy did, or grpc-js itself. */
+/**
+ * Maps the status codes of failures that carry no Coatcheck reason, such as those from a proxy or
+ * grpc-js.
+ */
 const CODES: ReadonlyMap<Code, { reason: FailureReason; applied: "no" | "unknown" }> = new Map([
   [Code.CANCELLED, { reason: "cancelled", applied: "unknown" }],
   [Code.DEADLINE_EXCEEDED, { reason: "timeout", applied: "unknown" }],
@@ -75,8 +78,8 @@ interface Details {
 }
 
 /**
- * Turns a failed call that was sent into this library's error. Its message is the authority's,
- * which never contains a token.
+ * Converts the failure of a call that was sent to a `SessionAuthorityError`. It uses the
+ * authority's message, which never contains a token.
  */
 export function fromServiceError(method: string, error: ServiceError): SessionAuthorityError {
   const [trailer] = error.metadata.get("grpc-status-details-bin");
@@ -86,7 +89,9 @@ export function fromServiceError(method: string, error: ServiceError): SessionAu
   return fromFailure(method, error, details);
 }
 
-/** Turns the status of one item of a batch into the error that a call of its own would have had. */
+/**
+ * Converts a batch item's status to the error that the same request would have produced by itself.
+ */
 export function fromItemStatus(
   method: string,
   { code, message, details }: Status,
@@ -117,15 +122,16 @@ function fromFailure(
 }
 
 /**
- * Turns a failed call that never left this process into this library's error. It changed
- * nothing. Its message is ours: the sentences of the gRPC library hold addresses and paths.
+ * Converts the failure of a call that never left this process, and so changed nothing. It uses the
+ * SDK's own message, because those of grpc-js contain addresses and paths.
  */
 export function fromUnsentCall(method: string, error: ServiceError): SessionAuthorityError {
   const { code, details } = error;
   if (code === Code.DEADLINE_EXCEEDED) return neverConnected(method, "connect-timeout");
   const recognized = connectionFailureOf(details);
   if (recognized !== undefined) return neverConnected(method, recognized);
-  // Such as a call that waited on a channel when that was dialled again.
+  // This happens, for example, to a call that was queued on a channel when the channel was
+  // replaced.
   if (code === Code.UNAVAILABLE) return neverConnected(method, "connection-failed");
   return new SessionAuthorityError({
     reason: CODES.get(code)?.reason ?? "internal",
@@ -134,7 +140,7 @@ export function fromUnsentCall(method: string, error: ServiceError): SessionAuth
   });
 }
 
-/** Builds the error of a call that found no connection. */
+/** Creates the error for a call that could not get a connection. */
 export function neverConnected(
   method: string,
   connectionFailure: ConnectionFailure,
@@ -158,7 +164,7 @@ function detailsOf(read: () => Status["details"]): Details {
       }
     }
   } catch {
-    // Details that cannot be read leave the status code to speak for itself.
+    // If the details cannot be decoded, the status code alone determines the reason.
   }
   return details;
 }

@@ -48,9 +48,8 @@ import {
 } from "./wire-values.js";
 
 /**
- * Writes a request about a token. It never carries requirements, a binding or
- * an audience: the client checks those itself, because it caches facts and never
- * verdicts.
+ * Encodes a validation request. It never carries requirements, a binding or an audience: the client
+ * checks those itself, so that it can cache the session independently of any one call's conditions.
  */
 export function toValidateRequest(call: ValidateCall): wire.ValidateSessionRequest {
   return {
@@ -70,8 +69,8 @@ export function toValidateRequest(call: ValidateCall): wire.ValidateSessionReque
 }
 
 /**
- * Reads the answer to a request: about a token it must have a session, about a followed
- * session it never has one. A missing duration is zero, so that nothing is kept by it.
+ * Decodes a validation response. A valid response must have a session, unless the request was for a
+ * followed session. A missing duration is read as zero, so that it cannot allow caching.
  */
 export function fromValidateResponse(
   response: wire.ValidateSessionResponse,
@@ -94,14 +93,14 @@ export function fromValidateResponse(
         : fromDuration(response.authenticationAge, 0),
     cacheable: response.cacheable,
     maxStalenessMs: fromDuration(response.maxStaleness, 0),
-    // Most sessions are of their first family, and an entry keeps one object for both.
+    // Most sessions still have their first token family, so share one object to save cache memory.
     tokenFamily: isSameRevision(family, issued) ? issued : family,
     recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
     ended: fromSessionEnd(response.ended),
   };
 }
 
-/** Reads the answers to a batch. An item that cannot be read fails alone. */
+/** Decodes a batch response. A malformed item fails without affecting the others. */
 export function fromBatchResponse(
   { items }: wire.BatchValidateSessionsResponse,
   calls: readonly ValidateCall[],
@@ -121,7 +120,7 @@ export function fromBatchResponse(
   });
 }
 
-/** Writes a report of uses. */
+/** Encodes a TouchSessions request. */
 export function toTouchRequest(uses: readonly SessionUse[]): wire.TouchSessionsRequest {
   return {
     items: uses.map((use) => ({
@@ -133,7 +132,7 @@ export function toTouchRequest(uses: readonly SessionUse[]): wire.TouchSessionsR
   };
 }
 
-/** Writes a report of refusals. */
+/** Encodes a ReportRefusals request. */
 export function toReportRequest(call: ReportCall): wire.ReportRefusalsRequest {
   return {
     tenantId: call.tenantId,
@@ -148,7 +147,7 @@ export function toReportRequest(call: ReportCall): wire.ReportRefusalsRequest {
   };
 }
 
-/** Writes a request to create a session. */
+/** Encodes a CreateSession request. */
 export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
   return {
     tenantId: call.tenantId,
@@ -168,7 +167,7 @@ export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
   };
 }
 
-/** Reads the reply to a creation. */
+/** Decodes a CreateSession response. */
 export function fromCreateResponse(response: wire.CreateSessionResponse): CreateReply {
   return {
     session: fromSession(response.session),
@@ -179,12 +178,12 @@ export function fromCreateResponse(response: wire.CreateSessionResponse): Create
   };
 }
 
-/** Reads a page of sessions. */
+/** Decodes a ListSessions response. */
 export function fromListResponse(response: wire.ListSessionsResponse): ListReply {
   return { sessions: response.sessions.map(fromSession), nextPageToken: response.nextPageToken };
 }
 
-/** Writes a request to change attributes. */
+/** Encodes an UpdateSession request. */
 export function toUpdateRequest(call: UpdateCall, naming: Naming): wire.UpdateSessionRequest {
   return {
     ...toOwner(call),
@@ -198,7 +197,7 @@ export function toUpdateRequest(call: UpdateCall, naming: Naming): wire.UpdateSe
   };
 }
 
-/** Reads the changed session. */
+/** Decodes an UpdateSession response. */
 export function fromUpdateResponse(response: wire.UpdateSessionResponse): UpdateReply {
   return {
     session: fromSession(response.session),
@@ -206,7 +205,7 @@ export function fromUpdateResponse(response: wire.UpdateSessionResponse): Update
   };
 }
 
-/** Writes a request to replace a token. */
+/** Encodes a RotateSession request. */
 export function toRotateRequest(call: RotateCall): wire.RotateSessionRequest {
   return {
     tenantId: call.tenantId,
@@ -223,7 +222,7 @@ export function toRotateRequest(call: RotateCall): wire.RotateSessionRequest {
   };
 }
 
-/** Reads the reply to a rotation: the new token, or the reason there is none. */
+/** Decodes a RotateSession response. */
 export function fromRotateResponse(response: wire.RotateSessionResponse): RotateReply {
   const outcome = fromOutcome(response.outcome);
   return {
@@ -238,12 +237,12 @@ export function fromRotateResponse(response: wire.RotateSessionResponse): Rotate
   };
 }
 
-/** Writes a request to recover a session. */
+/** Encodes a RecoverSession request. */
 export function toRecoverRequest(call: RecoverCall): wire.RecoverSessionRequest {
   return { ...call, restoreVersion: BigInt(call.restoreVersion ?? 0) };
 }
 
-/** Reads the reply to a recovery: the new session, or the reason there is none. */
+/** Decodes a RecoverSession response. */
 export function fromRecoverResponse(response: wire.RecoverSessionResponse): RecoverReply {
   const outcome = fromOutcome(response.outcome);
   return {
@@ -258,7 +257,7 @@ export function fromRecoverResponse(response: wire.RecoverSessionResponse): Reco
   };
 }
 
-/** Writes a shorter life; nothing where none is asked for, as a client of before would. */
+/** Encodes the lifetime options. Without any, the field is omitted, as an older SDK would do. */
 function toLifetime(call: LifetimeCall): wire.SessionLifetime | undefined {
   const { idleTimeoutMs, absoluteTimeoutMs, notAfterMs } = call;
   return (idleTimeoutMs ?? absoluteTimeoutMs ?? notAfterMs) === undefined
@@ -271,7 +270,7 @@ function toLifetime(call: LifetimeCall): wire.SessionLifetime | undefined {
       };
 }
 
-/** Writes the owner that a session must have. */
+/** Encodes the tenant and subject that the session must belong to. */
 function toOwner({
   tenantId,
   subject,
@@ -282,7 +281,7 @@ function toOwner({
   return { tenantId, subject };
 }
 
-/** Writes a request to end a session. */
+/** Encodes a RevokeSession request. */
 export function toRevokeRequest(call: RevokeCall, naming: Naming): wire.RevokeSessionRequest {
   const { target } = call;
   return {
@@ -298,7 +297,7 @@ export function toRevokeRequest(call: RevokeCall, naming: Naming): wire.RevokeSe
   };
 }
 
-/** Reads the reply to a revocation. */
+/** Decodes a RevokeSession response. */
 export function fromRevokeResponse(response: wire.RevokeSessionResponse): RevokeReply {
   return {
     found: response.found,
@@ -310,7 +309,7 @@ export function fromRevokeResponse(response: wire.RevokeSessionResponse): Revoke
   };
 }
 
-/** Writes a request to end a subject's sessions. */
+/** Encodes a RevokeSubjectSessions request. */
 export function toRevokeSubjectRequest(call: RevokeSubjectCall): wire.RevokeSubjectSessionsRequest {
   return {
     tenantId: call.tenantId,
@@ -320,7 +319,7 @@ export function toRevokeSubjectRequest(call: RevokeSubjectCall): wire.RevokeSubj
   };
 }
 
-/** Reads the reply to the revocation of a subject's sessions. */
+/** Decodes a RevokeSubjectSessions response. */
 export function fromRevokeSubjectResponse(
   response: wire.RevokeSubjectSessionsResponse,
 ): RevokeSubjectReply {
@@ -332,7 +331,7 @@ export function fromRevokeSubjectResponse(
   };
 }
 
-/** Writes a request to end a tenant's sessions. */
+/** Encodes a RevokeTenantSessions request. */
 export function toRevokeTenantRequest(call: RevokeTenantCall): wire.RevokeTenantSessionsRequest {
   return {
     tenantId: call.tenantId,
@@ -343,7 +342,7 @@ export function toRevokeTenantRequest(call: RevokeTenantCall): wire.RevokeTenant
   };
 }
 
-/** Reads the reply to the revocation of a tenant's sessions. */
+/** Decodes a RevokeTenantSessions response. */
 export function fromRevokeTenantResponse(
   response: wire.RevokeTenantSessionsResponse,
 ): RevokeTenantReply {

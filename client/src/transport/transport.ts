@@ -22,22 +22,22 @@ export interface CallOptions {
   /** The time from now until the call fails with `timeout`, in ms, retries included. */
   readonly deadlineMs: number;
   readonly signal?: AbortSignal | undefined;
-  /** The spans that the call is made for, if it is shared or sent later. @default the active one */
+  /** The parent spans of a call that is shared or sent later. Defaults to the active span. */
   readonly parents?: readonly Span[] | undefined;
 }
 
-/** A use that was answered from memory. */
+/** A touch: activity on a session that was validated from the cache. */
 export interface SessionUse {
   /** The tenant that the session must belong to. */
   readonly tenantId: string;
   readonly sessionId: string;
   /** SHA-256 of the token, lower-case hex. */
   readonly digest: string;
-  /** The time since the use, in ms. */
+  /** The time since the activity, in ms. */
   readonly idleForMs: number;
 }
 
-/** The refusals of one session that were found in answers kept here. */
+/** The binding mismatches that the SDK detected locally for one session. */
 export interface FoundRefusal {
   readonly sessionId: string;
   readonly outcome: "binding-mismatch";
@@ -46,21 +46,21 @@ export interface FoundRefusal {
   readonly bindingFields: readonly BindingField[];
 }
 
-/** The outcomes of the refusals that are routine: they are told as numbers alone. */
+/** The outcomes of routine local rejections, which are reported only as counts. */
 export type RoutineRefusal = Exclude<ValidationOutcome, "valid" | "binding-mismatch">;
 
-/** A report of refusals. */
+/** A report of the validations that the SDK rejected locally. */
 export interface ReportCall {
   readonly tenantId: string;
-  /** At most 64. */
+  /** The binding mismatches of at most 64 sessions. */
   readonly refusals: readonly FoundRefusal[];
-  /** The number of refusals of further sessions. */
+  /** The number of binding mismatches of sessions that did not fit in `refusals`. */
   readonly omitted: number;
   /** The number of routine refusals of each outcome. */
   readonly counts: ReadonlyMap<RoutineRefusal, number>;
 }
 
-/** A shorter life of a new session than its policy gives; undefined: as the policy says. */
+/** Limits that shorten a new session's lifetime. An undefined limit leaves the policy's value. */
 export interface LifetimeCall {
   readonly idleTimeoutMs: number | undefined;
   readonly absoluteTimeoutMs: number | undefined;
@@ -95,10 +95,10 @@ export interface CreateReply {
   readonly revision: Revision | undefined;
 }
 
-/** The owner that a session must have. A session of another one is answered as none at all. */
+/** The owner that a session must have. Any other session is treated as not found. */
 interface OwnerCall {
   readonly tenantId: string;
-  /** Empty: it must be anonymous. Undefined: it may be anyone's. */
+  /** An empty string requires an anonymous session, and undefined accepts any subject. */
   readonly subject: string | undefined;
 }
 
@@ -113,7 +113,7 @@ export interface GetCall extends OwnerCall {
 interface ListCall {
   readonly tenantId: string;
   readonly subject: string;
-  /** Empty: on any device. */
+  /** The device to filter by, or an empty string for all devices. */
   readonly deviceId: string;
   readonly pageSize: number;
   readonly pageToken: string;
@@ -148,9 +148,15 @@ export interface RotateCall extends LifetimeCall {
   readonly tenantId: string;
   readonly token: string;
   readonly trigger: RotationTrigger;
-  /** Empty: the session keeps its subject. */
+  /**
+   * The subject to log an anonymous session in as, or an empty string to leave the subject
+   * unchanged.
+   */
   readonly bindSubject: string;
-  /** Of the new session, where a subject is bound; empty: as the anonymous session's says. */
+  /**
+   * The new session's policy if `bindSubject` is set. If empty, the anonymous session's policy
+   * chooses it.
+   */
   readonly policy: string;
   readonly device: Device | undefined;
   readonly aal: number;
@@ -159,7 +165,7 @@ export interface RotateCall extends LifetimeCall {
   readonly requestId: string;
 }
 
-/** The new token, or the reason there is none. */
+/** The response to a rotation: the new token, or the outcome that prevented it. */
 export interface RotateReply {
   readonly outcome: ValidationOutcome;
   readonly session: Session | undefined;
@@ -167,7 +173,7 @@ export interface RotateReply {
   readonly recoveryToken: string;
   readonly previousValidForMs: number;
   readonly revision: Revision | undefined;
-  /** The revision at which the anonymous session ended that was replaced. */
+  /** The revision at which the replaced anonymous session ended. */
   readonly replacedRevision: Revision | undefined;
   readonly ended: SessionEnd | undefined;
 }
@@ -181,7 +187,7 @@ export interface RecoverCall {
   readonly restoreVersion?: number | undefined;
 }
 
-/** The new session, or the reason there is none. */
+/** The response to a recovery: the new session, or the outcome that prevented it. */
 export interface RecoverReply extends Omit<CreateReply, "session"> {
   readonly outcome: ValidationOutcome;
   readonly session: Session | undefined;
@@ -189,17 +195,17 @@ export interface RecoverReply extends Omit<CreateReply, "session"> {
   readonly restoredVersion?: number | undefined;
 }
 
-/** A session by its id in the store that it was imported from. */
+/** A request that names a session by its id in the store it was imported from. */
 export interface ForeignCall {
   readonly tenantId: string;
   readonly foreignId: string;
   readonly requestId: string;
 }
 
-/** A reply with the session that an old id stands for; undefined where it stands for none. */
+/** A response with the id of the imported session; undefined if the old id is unknown. */
 type ForeignReply<Reply> = (Reply & { readonly sessionId: string }) | undefined;
 
-/** The reason for ending sessions, and how far that must reach before the call returns. */
+/** The fields that all revocation requests share. */
 export interface RevocationWords {
   readonly reason: RevocationReason;
   readonly initiatingEntity: InitiatingEntity;
@@ -221,11 +227,13 @@ export interface RevokeReply {
   readonly found: boolean;
   readonly alreadyRevoked: boolean;
   readonly revision: Revision | undefined;
-  /** The extent that was confirmed, never more. */
+  /** How far the revocation was confirmed to have spread. */
   readonly achieved: Propagation;
   /** The time after which no cache can accept the session, in ms. */
   readonly effectiveWithinMs: number;
-  /** The session that the named one had been recovered as, and that ended in its place. */
+  /**
+   * If the named session had been recovered: the id of its successor, which was revoked instead.
+   */
   readonly recoveredAs?: string | undefined;
 }
 
@@ -250,7 +258,7 @@ export interface RevokeSubjectReply {
 /** The sessions of a tenant to end, or to count. */
 export interface RevokeTenantCall extends RevocationWords {
   readonly tenantId: string;
-  /** Empty: of any client. */
+  /** The client id to filter by, or an empty string for all sessions. */
   readonly clientId: string;
   readonly createdBeforeMs: number | undefined;
   readonly dryRun: boolean;
@@ -259,7 +267,7 @@ export interface RevokeTenantCall extends RevocationWords {
 /** The reply to the revocation of a tenant's sessions. */
 export interface RevokeTenantReply {
   readonly matchedEstimate: number;
-  /** True if a dry run did not look at every session. */
+  /** True if a dry run estimated the count from a sample. */
   readonly sampled: boolean;
   /** The revision of the cutoff in each partition. */
   readonly revisions: readonly Revision[];
@@ -267,7 +275,9 @@ export interface RevokeTenantReply {
   readonly effectiveWithinMs: number;
 }
 
-/** The client that follows the log, and the position it continues from. */
+/**
+ * A request to follow the revocation log: the client's identity and the position to resume from.
+ */
 export interface WatchCall {
   readonly position: readonly Revision[];
   readonly tenantIds: readonly string[];
@@ -278,15 +288,15 @@ export interface WatchCall {
   readonly sdkVersion: string;
 }
 
-/** A request for everything that is missing after a position. */
+/** A request for all events after a log position. */
 export interface SyncCall extends WatchCall {
-  /** True if any call site accepts stale answers. */
+  /** True if any caller has passed `maxStaleOnErrorMs`. */
   readonly staleAllowed: boolean;
-  /** The number of stale answers that were accepted since the Sync before. */
+  /** The number of stale results that were returned since the previous Sync. */
   readonly staleAccepts: number;
 }
 
-/** The functions that a stream calls. It calls nothing after `onEnd`. */
+/** The callbacks of a watch stream. None is called after `onEnd`. */
 export interface WatchListener {
   onMessage(message: WatchMessage): void;
   /** Called once, however the stream ended; the error says why. */
@@ -295,7 +305,7 @@ export interface WatchListener {
 
 /** An open stream. */
 export interface WatchStream {
-  /** Ends the stream. Nothing is called any more, `onEnd` neither. */
+  /** Cancels the stream. No callback is called afterwards, not even `onEnd`. */
   cancel(): void;
 }
 
@@ -357,7 +367,9 @@ export interface Transport {
   close(): void;
 }
 
-/** A session named by its id and token family: a name that no PERIODIC rotation takes away. */
+/**
+ * Identifies a session by its id and token family, which stay the same through periodic rotations.
+ */
 export interface FollowedSession {
   readonly sessionId: string;
   readonly tokenFamily: Revision;
@@ -365,16 +377,19 @@ export interface FollowedSession {
 
 /** A request about one token, or about a followed session. */
 export interface ValidateCall {
-  /** Empty where `anyTenant` is given: the tenants to look among, or none for all. */
+  /**
+   * The session's tenant. It is empty if `anyTenant` lists the tenants to search (an empty list
+   * means all).
+   */
   readonly tenantId: string;
   readonly anyTenant?: readonly string[] | undefined;
-  /** Empty where `followed` is given. */
+  /** The token, or an empty string if `followed` is set. */
   readonly token: string;
   readonly followed?: FollowedSession | undefined;
-  /** True if a VALID answer counts as a use. */
+  /** True if a successful validation counts as activity. */
   readonly touch: boolean;
   readonly minRevision: Revision | undefined;
 }
 
-/** The answer to each request of a batch, or its own failure, in the order of the requests. */
+/** The response or error for each item of a batch, in request order. */
 export type BatchReply = readonly (ValidationReply | SessionAuthorityError)[];

@@ -16,7 +16,7 @@ import { withRetries, type RetryContext } from "./retry.js";
 import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";
 import type { CallOptions } from "./transport.js";
 
-/** The methods that the client calls by itself, for no request of the service. */
+/** The methods that the client calls in the background, outside any request of the service. */
 const BACKGROUND: ReadonlySet<string> = new Set([
   "SyncRevocations",
   "TouchSessions",
@@ -33,23 +33,25 @@ type Send<Res> = (
 /** The part of a generated client that the calls of all services use. */
 type AnyClient = Pick<GrpcClient, "close" | "getChannel">;
 
-/** A unary call: its method's name, the function that sends it, the one that reads its reply. */
+/**
+ * Describes a unary call: its method name, and the functions that send it and decode its response.
+ */
 interface Unary<Client, Res, T> {
   readonly method: string;
   readonly send: (client: Client) => Send<Res>;
   readonly read: (response: Res) => T;
 }
 
-/** The parts that every call of one service uses. */
+/** The dependencies that all calls to one gRPC service share. */
 export interface CallParts<Client extends AnyClient> {
   readonly channel: RedialingChannel<Client>;
   readonly open: OpenCalls;
   readonly retries: RetryContext;
-  /** Traces calls; only those of SessionService have one. */
+  /** Only calls to SessionService are traced, so the others have no tracer. */
   readonly tracer?: Tracer | undefined;
 }
 
-/** Makes a call, and tries again if that may help. */
+/** Makes a unary call, and retries it if it fails with UNAVAILABLE. */
 export async function callWithRetries<Client extends AnyClient, Res, T>(
   parts: CallParts<Client>,
   options: CallOptions,
@@ -61,8 +63,8 @@ export async function callWithRetries<Client extends AnyClient, Res, T>(
 }
 
 /**
- * Makes one attempt at a call. grpc-js counts deadlines on the wall clock, which
- * may be stepped, so a timer of ours counts as well.
+ * Makes one attempt at a call. grpc-js measures deadlines on the wall clock, which can jump, so the
+ * SDK also runs its own timer.
  */
 export async function callOnce<Client extends AnyClient, Res, T>(
   parts: CallParts<Client>,
@@ -79,7 +81,7 @@ export async function callOnce<Client extends AnyClient, Res, T>(
   }
 }
 
-/** Makes the error of a call, by what is known of its effect. */
+/** Creates a call's error, given whether the call may have taken effect. */
 type MakeError = (method: string, applied: "no" | "unknown") => SessionAuthorityError;
 
 /** One call, and the client that it was made with. */
@@ -98,8 +100,8 @@ export function toCallError(
 }
 
 /**
- * True if a call that has ended had left this process. Until grpc-js hands a call to a
- * connection, it names the channel's target in place of a peer.
+ * True if a finished call had left this process. Until grpc-js assigns a call to a connection,
+ * `getPeer` returns the channel's target instead of a peer address.
  */
 function wasSent({ client, call }: MadeCall): boolean {
   return call.getPeer() !== client.getChannel().getTarget();
@@ -115,7 +117,7 @@ async function send<Client extends AnyClient, Res, T>(
     const deadline = Math.ceil(clock.wallMs() + deadlineMs);
     const onChannel = channel.call();
     const { client } = onChannel;
-    /** Makes the error of a call that was ended here. */
+    /** Set if the SDK itself ended the call. It creates the matching error. */
     let endedHere: MakeError | undefined;
     const late: MakeError = (method, applied) => timedOut(method, applied, deadlineMs);
     const metadata = new Metadata();
@@ -163,7 +165,8 @@ async function send<Client extends AnyClient, Res, T>(
     function onClose(): void {
       end(closed);
     }
-    // Once it is cancelled, grpc-js calls back, and only then tells if it had been sent.
+    // Reject from the grpc-js callback after the cancel, because only then is it known whether the
+    // call was sent.
     function end(makeError: MakeError): void {
       endedHere = makeError;
       settle();

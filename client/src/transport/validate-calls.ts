@@ -8,7 +8,7 @@ import { fromBatchResponse, fromValidateResponse, toValidateRequest } from "./se
 import type { Transport } from "./transport.js";
 import { callOnce, callWithRetries, type CallParts } from "./unary-call.js";
 
-/** Makes the calls that ask about tokens. */
+/** Builds the transport's validation methods. */
 export function validateCalls(
   parts: CallParts<SessionServiceClient>,
 ): Pick<Transport, "validate" | "validateBatch"> {
@@ -31,7 +31,7 @@ export function validateCalls(
             client.batchValidateSessions({ items: calls.map(toValidateRequest) }, ...rest),
         read: (response: BatchValidateSessionsResponse) => fromBatchResponse(response, calls),
       });
-      // Each answer earns the retries that it would have earned alone (P-86).
+      // Credit the retry budget for each successful item, as if it had been a separate call (P-86).
       for (const reply of replies) if (!(reply instanceof Error)) parts.retries.budget.credit();
       return replies;
     },

@@ -57,7 +57,7 @@ export const TRIGGERS = {
   "credential-change": wire.RotationTrigger.CREDENTIAL_CHANGE,
 } satisfies Record<RotationTrigger, wire.RotationTrigger>;
 
-/** The wire number of each extent to which a revocation can have reached. */
+/** The wire number of each propagation level. */
 export const PROPAGATIONS = {
   committed: wire.Propagation.COMMITTED,
   replicated: wire.Propagation.REPLICATED,
@@ -77,14 +77,17 @@ const TRIGGER_OF = inverse(TRIGGERS);
 const PROPAGATION_OF = inverse(PROPAGATIONS);
 const BINDING_MODE_OF = inverse(BINDING_MODES);
 
-/** Reads an outcome. One that this library does not know makes the reply unusable. */
+/** Decodes a validation outcome. An unknown value makes the response unusable. */
 export function fromOutcome(value: wire.ValidationOutcome): ValidationOutcome {
   const outcome = OUTCOME_OF.get(value);
   if (outcome === undefined) throw unusableReply(`unknown validation outcome ${value}`);
   return outcome;
 }
 
-/** Reads a reason. An unknown one becomes `unspecified`: the session has ended all the same. */
+/**
+ * Decodes a revocation reason. An unknown value becomes `unspecified`, since the session has ended
+ * either way.
+ */
 export function fromReason(value: wire.RevocationReason): RevocationReason {
   return REASON_OF.get(value) ?? "unspecified";
 }
@@ -99,12 +102,14 @@ export function fromTrigger(value: wire.RotationTrigger): RotationTrigger | unde
   return TRIGGER_OF.get(value);
 }
 
-/** Reads how far a revocation has reached. An unknown value means committed: the call was OK. */
+/**
+ * Decodes a propagation level. An unknown value counts as `committed`, because the call succeeded.
+ */
 export function fromPropagation(value: wire.Propagation): Propagation {
   return PROPAGATION_OF.get(value) ?? "committed";
 }
 
-/** Reads the state of a session. One that this library does not know makes the reply unusable. */
+/** Decodes a session state. An unknown value makes the response unusable. */
 export function fromState(state: wire.SessionState): Session["state"] {
   switch (state) {
     case wire.SessionState.ACTIVE:
@@ -120,13 +125,13 @@ export function fromState(state: wire.SessionState): Session["state"] {
   }
 }
 
-/** Reads a binding mode. An unknown one is enforced: nobody would add a mode to be ignored. */
+/** Decodes a binding mode. An unknown mode is treated as `enforce`, which is the safe choice. */
 export function fromBindingMode(mode: wire.BindingMode | undefined): BindingMode {
   if (mode === undefined || mode === wire.BindingMode.UNSPECIFIED) return "off";
   return BINDING_MODE_OF.get(mode) ?? "enforce";
 }
 
 function inverse<K extends string>(table: Record<K, number>): ReadonlyMap<number, K> {
-  // Object.entries forgets the names of the keys; the tables are complete by their types.
+  // The cast restores the key type, which `Object.entries` widens to string.
   return new Map((Object.entries(table) as [K, number][]).map(([key, value]) => [value, key]));
 }

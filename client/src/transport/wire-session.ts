@@ -11,7 +11,7 @@ import type {
 import { fromBindingMode, fromEntity, fromReason, fromState } from "./wire-enums.js";
 import { fromTimestamp } from "./wire-values.js";
 
-/** Reads the end of a session; undefined while it lives. */
+/** Decodes when and why a session ended; undefined if it is live. */
 export function fromSessionEnd(end: wire.SessionEnd | undefined): SessionEnd | undefined {
   if (end === undefined) return undefined;
   return Object.freeze({
@@ -22,15 +22,20 @@ export function fromSessionEnd(end: wire.SessionEnd | undefined): SessionEnd | u
   });
 }
 
-/** A field of the contract's session, as this library names it: an instant is in ms. */
+/** The SDK's name for a field of the protobuf session: timestamp fields get the suffix `Ms`. */
 type FieldName<Field extends string> = Field extends `${string}At` ? `${Field}Ms` : Field;
 
 type Lacking = Exclude<FieldName<keyof wire.Session>, keyof Session>;
 
-/** `Session`, unless the contract's session has a field that it lacks: then a type that names it. */
+/**
+ * Equals `Session` if that has every protobuf field. Otherwise it causes a compile error that names
+ * the missing field.
+ */
 type CompleteSession = [Lacking] extends [never] ? Session : { readonly "Session lacks": Lacking };
 
-/** Reads a session that must be there. It is frozen, because many callers share a cached one. */
+/**
+ * Decodes a required session. The result is frozen, because many callers share a cached session.
+ */
 export function fromSession(session: wire.Session | undefined): CompleteSession {
   if (session === undefined) throw unusableReply("the session is missing");
   const { device, bindingPolicy } = session;
@@ -79,7 +84,10 @@ function fromBindingPolicy(policy: wire.Session["bindingPolicy"]): BindingPolicy
   return isOff ? NO_BINDING : Object.freeze(read);
 }
 
-/** Reads a history. An authority of before sends none, which does not say that it is empty. */
+/**
+ * Decodes an attribute history. An older authority omits the field, which must not be read as an
+ * empty history.
+ */
 export function fromHistory({ history }: wire.GetSessionResponse): AttributeVersion[] {
   if (history === undefined) {
     const message =
@@ -93,7 +101,7 @@ export function fromHistory({ history }: wire.GetSessionResponse): AttributeVers
   }));
 }
 
-/** A map that nobody can change once it is made. */
+/** A `Map` that throws on any change after construction. */
 class FrozenMap extends Map<string, string> {
   #frozen = false;
 
@@ -124,7 +132,7 @@ class FrozenMap extends Map<string, string> {
   }
 }
 
-// Sessions share the parts that are empty: a cache would keep each for every entry.
+// Sessions share these empty values, to save memory in each cache entry.
 const NO_ATTRIBUTES = Object.freeze(new FrozenMap([]));
 const NO_METHODS: readonly string[] = Object.freeze([]);
 const NO_DEVICE: Device = Object.freeze({ id: "", name: "", ipAddress: "", userAgent: "" });

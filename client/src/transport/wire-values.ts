@@ -30,7 +30,7 @@ export function toTimestamp(atMs: number | undefined): wire.Timestamp | undefine
   return { seconds: BigInt(seconds), nanos: Math.round((atMs - seconds * 1_000) * 1_000_000) };
 }
 
-/** Reads a revision that must be there: the rest of the library compares without checking. */
+/** Decodes a required revision. It throws if it is missing, so that later code need not check. */
 export function fromRevision(revision: wire.Revision | undefined): Revision {
   const known = fromOptionalRevision(revision);
   if (known === undefined) throw unusableReply("a revision is missing");

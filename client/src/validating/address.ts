@@ -1,19 +1,19 @@
 /*
- * Compares the addresses that requests came from, however they are written: one address has
- * many texts (`::ffff:203.0.113.7` is how a dual-stack socket shows `203.0.113.7`), and a
- * binding that compared texts would log its users out. The authority compares in the same
- * way: `test/contract/rules/address.ts` holds both to the same rows.
+ * Compares IP addresses regardless of their notation. One address can be written in several ways (a
+ * dual-stack socket reports `203.0.113.7` as `::ffff:203.0.113.7`), so comparing strings would log
+ * users out. The authority compares addresses in the same way, and `test/contract/rules/address.ts`
+ * runs the same cases against both.
  */
 
-/** The leading bits of an address that are compared, by family. 0: all. */
+/** How many leading bits of an address are compared, for each IP version. 0 compares all bits. */
 interface AddressPrefixes {
-  /** 0 to 32. */
+  /** The IPv4 prefix length, from 0 to 32. */
   readonly v4: number;
-  /** 0 to 128. */
+  /** The IPv6 prefix length, from 0 to 128. */
   readonly v6: number;
 }
 
-/** The longest text that is read as an address. Headers bring longer ones, of any length. */
+/** The longest string that is parsed as an address. Header values can be arbitrarily long. */
 const ADDRESS_CHARS_MAX = 64;
 
 const IPV4 = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/;
@@ -22,8 +22,8 @@ const ZONED = /^([^%]*)%[\w.~-]+$/;
 const GROUP = /^[\da-fA-F]{1,4}$/;
 
 /**
- * True if two addresses share their first bits: as many as the prefix of their family says.
- * What is no address is compared as text, and is never the same as one.
+ * True if two addresses match in the prefix length of their IP version. A string that is not an IP
+ * address matches only an identical string.
  */
 export function isSameAddress(one: string, other: string, prefixes: AddressPrefixes): boolean {
   if (one === other) {
@@ -42,9 +42,9 @@ export function isSameAddress(one: string, other: string, prefixes: AddressPrefi
 }
 
 /**
- * Reads the 16-bit groups of an address: two of IPv4, also where it is mapped into IPv6,
- * eight of IPv6; undefined of what is no address. A zone names an interface of who saw the
- * address and is no part of it.
+ * Parses an address into 16-bit groups: two for IPv4 (including IPv4-mapped IPv6) and eight for
+ * IPv6. Returns undefined if it is not an address. A zone id is ignored, because it only names a
+ * local interface.
  */
 function readAddress(text: string): readonly number[] | undefined {
   if (text.length > ADDRESS_CHARS_MAX) {
@@ -62,7 +62,7 @@ function readAddress(text: string): readonly number[] | undefined {
 
 function readIpv4(text: string): readonly number[] | undefined {
   const parts = IPV4.exec(text)?.slice(1);
-  // 010 is eight to some and ten to others.
+  // Reject leading zeros, because some parsers read 010 as octal and others as decimal.
   if (parts === undefined || parts.some((part) => Number(part) > 255 || /^0\d/.test(part))) {
     return undefined;
   }

@@ -13,13 +13,13 @@ export interface ResolvedConditions {
   readonly requiredAmr: readonly string[];
 }
 
-/** The verdict on facts under a call's conditions. */
+/** The result of checking a session against a call's conditions. */
 export type ConditionVerdict =
   | { readonly kind: "met"; readonly bindingWarnings: readonly BindingField[] }
   | {
       readonly kind: "refused";
       readonly outcome: Exclude<ValidationOutcome, "valid">;
-      /** The enforced fields that differ, where that is the outcome. */
+      /** The enforced fields that differ, if the outcome is `binding-mismatch`. */
       readonly mismatches?: readonly BindingField[];
     };
 
@@ -27,10 +27,9 @@ const NO_FIELDS: readonly BindingField[] = [];
 const MET: ConditionVerdict = { kind: "met", bindingWarnings: NO_FIELDS };
 
 /**
- * Checks facts in the authority's order: audience, binding, assurance, age. All of
- * the conditions must hold, and a fact that is not known does not hold (S-11).
- * `ageMs` is the time since the facts were asked for; the authentication has aged
- * by it.
+ * Checks a session in the same order as the authority: audience, binding, assurance level,
+ * authentication age. All conditions must hold, and unknown data fails its condition (S-11).
+ * `ageMs` is the time since the session was fetched, and is added to the authentication's age.
  */
 export function checkConditions(
   facts: Facts,
@@ -83,7 +82,7 @@ function compareBinding(
   };
 }
 
-/** Compares two texts. One that was not presented is never the same (S-11). */
+/** Compares two strings. A value that the request did not present never matches (S-11). */
 function isSameText(given: string, known: string): boolean {
   return given !== "" && given === known;
 }

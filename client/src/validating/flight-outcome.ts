@@ -5,12 +5,15 @@ import {
 } from "../base/errors.js";
 import type { Arrival } from "./single-flight.js";
 
-/** The outcome of one request: an answer to judge, or the reason there is none. */
+/** The outcome of one request: a response that still has to be checked, or an error. */
 type FlightOutcome =
   | { readonly kind: "answered"; readonly arrival: Arrival }
   | { readonly kind: "failed"; readonly error: SessionAuthorityError };
 
-/** Waits for an answer until this caller gives up; the request goes on without it. */
+/**
+ * Waits for a response until this caller's signal aborts. The shared request itself is not
+ * cancelled.
+ */
 export async function settled(
   arrival: Promise<Arrival>,
   signal: AbortSignal | undefined,
@@ -36,7 +39,7 @@ export async function settled(
   });
 }
 
-/** The failure of a call for which there is no room. */
+/** Creates the error for a validation that would exceed `inFlightMax`. */
 export function tooManyCalls(inFlightMax: number): SessionAuthorityError {
   return failure(
     "too-many-calls",
@@ -44,7 +47,7 @@ export function tooManyCalls(inFlightMax: number): SessionAuthorityError {
   );
 }
 
-/** The failure of a call whose every answer had to be discarded. */
+/** Creates the error for a validation whose responses all had to be discarded. */
 export function unusableAnswers(requests: number): SessionAuthorityError {
   return failure(
     "unusable-reply",

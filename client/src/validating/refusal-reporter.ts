@@ -10,17 +10,19 @@ import type {
 } from "../transport/transport.js";
 import type { ValidationCounters } from "./validation-counters.js";
 
-/** The sessions of one report, as many as the authority takes. Those beyond are a number. */
+/**
+ * The authority's limit on sessions per report. Mismatches of further sessions are only counted.
+ */
 const SESSIONS_MAX = 64;
-/** The refusals of one session, or of those beyond, in one report. More say nothing more. */
+/** The cap on each count in a report. */
 const REFUSALS_MAX = 1_000_000;
 /**
- * The pause after an authority that takes no reports, in ms. It may be a replica of before, in a
- * deployment that is being upgraded, so it is asked again.
+ * How long to pause after the authority rejects a report, in ms. The reporter then tries again,
+ * because the instance may have been an older version during an upgrade.
  */
 const NOT_TAKEN_PAUSE_MS = 10 * 60_000;
 
-/** The parts and bounds of the reporter. */
+/** The reporter's dependencies and settings. */
 export interface RefusalReporterOptions {
   readonly transport: Transport;
   readonly clock: Clock;
@@ -30,21 +32,21 @@ export interface RefusalReporterOptions {
   readonly deadlineMs: number;
 }
 
-/** The refusals of one session that have not been reported yet. */
+/** One session's binding mismatches that have not been reported yet. */
 interface Waiting {
   readonly fields: Set<BindingField>;
   count: number;
 }
 
 /**
- * Reports the refusals that this client finds by itself, so that the authority can audit and
- * count them: it is never asked with a binding, and would not know of a stolen token.
+ * Reports the validations that this client rejects locally, so that the authority can audit and
+ * count them. The SDK never sends the binding with a validation, so the authority would otherwise
+ * not notice a stolen token.
  *
- * A binding that does not match is reported by its session, as it is the one refusal that the
- * authority audits when it finds it itself. An assurance level that is too low and an
- * authentication that is too old are how a service asks for a step-up, and a token for
- * another audience, or one that has ended, is an old tab: of those only the number is told.
- * None of them is a use.
+ * Binding mismatches are reported per session, because they are the only rejections that the
+ * authority audits. The others are routine and are only counted: a low assurance level or an old
+ * authentication leads to a step-up, and a token of an ended session or another audience usually
+ * comes from an old browser tab. No rejection counts as session activity.
  */
 export class RefusalReporter {
   readonly #options: RefusalReporterOptions;
@@ -61,20 +63,20 @@ export class RefusalReporter {
     this.#options = options;
   }
 
-  /** Records a mismatch. The session id is kept, so it must not share memory with a token. */
+  /** Records a binding mismatch. The session id is stored, so it must not be a slice of a token. */
   noteMismatch(sessionId: string, fields: readonly BindingField[]): void {
     this.#add({ sessionId, outcome: "binding-mismatch", count: 1, bindingFields: fields });
   }
 
-  /** Records a refusal that only its number is told of. */
+  /** Records a routine rejection, which is reported only as a count. */
   noteRoutine(outcome: RoutineRefusal): void {
     this.#count(outcome, 1);
     this.#schedule();
   }
 
   /**
-   * Waits for the report on its way, sends what waits, and nothing more after it: two deadlines at
-   * most. What the authority did not take then is counted as dropped.
+   * Waits for the report in flight, sends the pending rejections and stops. This takes at most two
+   * deadlines. Anything still unreported is counted as dropped.
    */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -107,7 +109,7 @@ export class RefusalReporter {
     this.#timer = clock.setTimer(delayMs, () => {
       this.#timer = undefined;
       this.#flush().catch(() => {
-        // Refusals that could not be reported wait for the next report; nothing else can fail.
+        // Only sending can fail, and `#send` has already requeued those rejections.
       });
     });
   }
@@ -119,7 +121,7 @@ export class RefusalReporter {
     await this.#sending;
   }
 
-  /** Takes out all that waits. */
+  /** Removes and returns everything that is pending. */
   #take(): ReportCall {
     const refusals = [...this.#waiting].map(([sessionId, { count, fields }]): FoundRefusal => ({
       sessionId,
@@ -152,7 +154,10 @@ export class RefusalReporter {
     }
   }
 
-  /** Notes the pause after a failed report. Returns true if the authority takes none at all. */
+  /**
+   * Starts the pause after a failed report. Returns true if the authority does not accept reports
+   * at all.
+   */
   #isGivenUp(error: SessionAuthorityError): boolean {
     const isRefused =
       error.reason === "not-implemented" ||

@@ -3,23 +3,24 @@ import type { Clock } from "../base/clock.js";
 import { SessionAuthorityError, type FailureReason } from "../base/errors.js";
 import { retryAfterMsOf } from "../base/retry-after.js";
 
-/** The refusals of a request that the next request about the same token would meet as well. */
+/** The failure reasons that an immediate retry for the same token would get again. */
 const REFUSALS: ReadonlySet<FailureReason> = new Set<FailureReason>(["overloaded", "rate-limited"]);
 
-/** The number of requests that are held. The oldest beyond it may be asked again. */
+/** The number of paused requests to remember. Beyond that, the oldest may be retried early. */
 const HELD_MAX = 10_000;
 
-/** A refused request, with the time at which it may be asked again. */
+/** A rejected request's error, and the time at which it may be retried. */
 interface Held {
   readonly untilMs: number;
   readonly error: SessionAuthorityError;
 }
 
 /**
- * The requests that the authority refused and asked not to hear again for a while. Without
- * it, a page that is reloaded, or a garbage token that a browser sends with every request,
- * would add to the load that it was refused for. Each token waits by itself, because one
- * that is over its limit says nothing about the others.
+ * Holds back validations for which the authority requested a retry delay.
+ *
+ * Otherwise a reloaded page, or a browser that sends an invalid token with every request, would add
+ * to the load that caused the rejection. Each token has its own delay, because one token exceeding
+ * its rate limit says nothing about the others.
  */
 export class RetryAfterGate {
   readonly #clock: Clock;
@@ -29,14 +30,19 @@ export class RetryAfterGate {
     this.#clock = clock;
   }
 
-  /** Holds a request back, if its failure was such a refusal. */
+  /**
+   * Starts the delay for a request if it failed with a retry delay for overload or a rate limit.
+   */
   note(key: string, error: SessionAuthorityError): void {
     const pauseMs = retryAfterMsOf(error);
     if (pauseMs <= 0 || !REFUSALS.has(error.reason)) return;
     this.#held.set(key, { untilMs: this.#clock.monotonicMs() + pauseMs, error });
   }
 
-  /** Finds the refusal that forbids a request now, with the time left; undefined if none does. */
+  /**
+   * Returns the error that still blocks a request, with the remaining delay; undefined if it may be
+   * sent.
+   */
   find(key: string): SessionAuthorityError | undefined {
     const held = this.#held.get(key);
     if (held === undefined) return undefined;

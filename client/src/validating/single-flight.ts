@@ -1,60 +1,60 @@
 import type { ValidationReply } from "../base/session.js";
 import type { PendingValidation } from "../cache/verdict.js";
 
-/** The key of a validation, and its last handover to the transport (P-112). */
+/** A validation's key, and the request as it was last passed to the transport (P-112). */
 export interface Sending {
   readonly key: string;
-  /** Undefined while it waits for its batch. */
+  /** Undefined while the validation is waiting for its batch. */
   request: PendingValidation | undefined;
 }
 
-/** An answer of the authority, with the request as it was sent. */
+/** A response from the authority, with the request that it belongs to. */
 export interface Arrival {
   readonly request: PendingValidation;
   readonly reply: ValidationReply;
 }
 
-/** One validation on its way, which others with the same token may join. */
+/** A validation in flight, which other callers with the same token may join. */
 export interface Flight {
   readonly sending: Sending;
-  /** True if it counts as a use. If not, a caller that joins it reports a use of its own. */
+  /** True if the request counts as activity. If not, callers report their activity separately. */
   readonly touch: boolean;
   /** Rejects with a `SessionAuthorityError`. */
   readonly arrival: Promise<Arrival>;
 }
 
 /**
- * The validations on their way, so that many callers with the same token share one
- * remote call. No caller owns it: one that gives up takes nothing from the others
- * (S-19). The key is the token's digest and the tenant, as a hit compares them (S-18).
+ * Tracks validations in flight, so that concurrent callers with the same token share one call. A
+ * caller that aborts does not affect the others (S-19). The key is the token's digest and the
+ * tenant, which a cache hit also compares (S-18).
  */
 export class SingleFlight {
   readonly #flights = new Map<string, Flight>();
   #count = 0;
 
-  /** The number of validations on their way, joinable or not. */
+  /** The number of validations in flight, including those that can no longer be joined. */
   get count(): number {
     return this.#count;
   }
 
-  /** Finds the flight of a token, if it is not sent yet or `isJoinable` accepts its request. */
+  /** Returns the flight for a key if its request is still unsent or `isJoinable` accepts it. */
   find(key: string, isJoinable: (request: PendingValidation) => boolean): Flight | undefined {
     const flight = this.#flights.get(key);
     const request = flight?.sending.request;
     return request === undefined || isJoinable(request) ? flight : undefined;
   }
 
-  /** Lets others join; a later flight of the same token takes the place of an earlier one. */
+  /** Registers a flight for others to join. It replaces any earlier flight with the same key. */
   add(flight: Flight): void {
     this.#flights.set(flight.sending.key, flight);
   }
 
-  /** Counts a flight, from its start until `ended`. */
+  /** Counts a flight as in progress until `ended` is called. */
   started(): void {
     this.#count += 1;
   }
 
-  /** Notes that the reply of a flight settled. */
+  /** Removes a flight whose request has succeeded or failed. */
   ended(sending: Sending): void {
     const { key } = sending;
     this.#count -= 1;

@@ -1,15 +1,18 @@
 import { BoundedMap } from "../base/bounded-map.js";
 import { RefusalReporter, type RefusalReporterOptions } from "./refusal-reporter.js";
 
-/** The tenants whose refusals may wait, each with a timer. One more makes the oldest report at once. */
+/**
+ * The number of tenants that can have a reporter, each with a timer. Beyond that, the oldest is
+ * flushed and closed.
+ */
 const TENANTS_MAX = 1_024;
 
-/** The reporters of refusals, one for each tenant that had any: a report is of one tenant. */
+/** Holds one `RefusalReporter` per tenant, because each report covers a single tenant. */
 export class TenantRefusals {
   readonly #options: Omit<RefusalReporterOptions, "tenantId">;
   readonly #reporters = new BoundedMap<string, RefusalReporter>(TENANTS_MAX, (reporter) => {
     reporter.close().catch(() => {
-      // Refusals that could not be reported were counted as dropped; nothing else can fail.
+      // Only sending can fail, and `close` has already counted those rejections as dropped.
     });
   });
   #isClosed = false;
@@ -18,7 +21,10 @@ export class TenantRefusals {
     this.#options = options;
   }
 
-  /** Returns the reporter of a session's tenant; undefined without a tenant, and once closed. */
+  /**
+   * Returns a tenant's reporter, and creates it unless the client is closed. Undefined without a
+   * tenant.
+   */
   of(tenantId: string | undefined): RefusalReporter | undefined {
     if (tenantId === undefined) return undefined;
     const known = this.#reporters.get(tenantId);
@@ -28,7 +34,7 @@ export class TenantRefusals {
     return reporter;
   }
 
-  /** Sends what waits, and nothing more after it. */
+  /** Sends all pending reports and stops reporting. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#reporters.values()].map((reporter) => reporter.close()));

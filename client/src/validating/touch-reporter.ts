@@ -17,7 +17,7 @@ import type { ValidationCounters } from "./validation-counters.js";
 
 const USES_PER_CALL_MAX = 1_000;
 
-/** The parts and bounds of the reporter. */
+/** The reporter's dependencies and settings. */
 interface TouchReporterOptions {
   readonly transport: Transport;
   readonly cache: ValidationCache;
@@ -25,11 +25,14 @@ interface TouchReporterOptions {
   readonly counters: ValidationCounters;
   readonly flushMs: number;
   readonly deadlineMs: number;
-  /** The number of uses that may wait. The oldest beyond it is dropped, and may idle out early. */
+  /**
+   * The number of pending touches. Beyond that the oldest is dropped, and its session may expire
+   * early.
+   */
   readonly usesMax: number;
 }
 
-/** The last use of a session that has not been reported yet. */
+/** A session's latest activity that has not been reported yet. */
 interface Use {
   readonly tenantId: string;
   readonly digest: string;
@@ -37,15 +40,16 @@ interface Use {
 }
 
 /**
- * Reports uses that were answered from memory, so that the idle timeout counts
- * them (S-17). It reports each session at most once an interval, with the time
- * since its last use: a duration, so that no clock is shared.
+ * Reports cache hits to the authority as touches, so that they extend the idle deadline (S-17).
+ *
+ * Each session is reported at most once per interval. The report carries the time since the last
+ * activity as a duration, so it does not depend on synchronized clocks.
  */
 export class TouchReporter {
   readonly #options: TouchReporterOptions;
   #waiting = new Map<string, Use>();
   #timer: Timer | undefined;
-  /** The time on the monotonic clock before which nothing is reported, as the authority asked. */
+  /** The end of the retry delay that the authority requested, on the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
   readonly #flushing = new Set<Promise<void>>();
   #isClosed = false;
@@ -54,7 +58,7 @@ export class TouchReporter {
     this.#options = options;
   }
 
-  /** Records a use. The session id is kept, so it must not share memory with a token. */
+  /** Records activity. The session id is stored, so it must not be a slice of a token. */
   record({ sessionId, tenantId }: Session, digest: string, at: Instant): void {
     if (this.#isClosed) return;
     const known = this.#waiting.get(sessionId);
@@ -70,9 +74,9 @@ export class TouchReporter {
   }
 
   /**
-   * Reports the uses that wait. Those of a failed report wait for the next one,
-   * and so do those behind it: an authority that is away would otherwise hold
-   * `close` for one deadline per thousand of them.
+   * Reports all pending touches. After the first failed call, that call's touches and all remaining
+   * ones wait for the next flush. Otherwise an unreachable authority would delay `close` by one
+   * deadline per thousand touches.
    */
   async flush(): Promise<void> {
     const flushing = this.#flushAll();
@@ -95,7 +99,7 @@ export class TouchReporter {
     }
   }
 
-  /** Reports at once, or after the pause that the authority asked for. */
+  /** Reports the pending touches now, or after the retry delay that the authority requested. */
   flushSoon(): void {
     const { clock } = this.#options;
     const leftMs = this.#notBeforeMs - clock.monotonicMs();
@@ -107,13 +111,13 @@ export class TouchReporter {
       return;
     }
     this.flush().catch(() => {
-      // Uses that could not be reported were kept; nothing else can fail.
+      // Only sending can fail, and those touches have already been requeued.
     });
   }
 
   /**
-   * Waits for the report on its way, reports the uses that wait, and nothing more after it. What
-   * the authority did not take then is counted as dropped.
+   * Waits for the reports in flight, sends the pending touches and stops. Anything still unreported
+   * is counted as dropped.
    */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -127,7 +131,7 @@ export class TouchReporter {
     const items = uses.map(([sessionId, use]): SessionUse => {
       const { tenantId } = use;
       const age = ageMs(use.at, now);
-      // An age that cannot be known is reported as none: early by at most one interval.
+      // If a clock jump made the age unknown, report 0. The error is at most one interval.
       const idleForMs = Number.isFinite(age) ? age : 0;
       return { tenantId, sessionId, digest: toHexDigest(use.digest), idleForMs };
     });
@@ -142,7 +146,7 @@ export class TouchReporter {
     }
   }
 
-  /** Drops the entries of the sessions for which the authority did not accept a use. */
+  /** Evicts the cache entries of sessions that the authority did not report as valid. */
   #dropEnded(items: readonly SessionUse[], outcomes: readonly string[]): void {
     for (const [index, { sessionId }] of items.entries()) {
       if (outcomes[index] !== "valid") this.#options.cache.drop(sessionId);

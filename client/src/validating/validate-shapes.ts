@@ -13,7 +13,7 @@ import {
 import { nested, type Shape } from "../options/read-options.js";
 import type { PresentedBinding, Requirements, ValidateOptions } from "./validate-options.js";
 
-/** The greatest age of an answer that a call site may accept, in ms (S-22). */
+/** The upper limit of `maxStaleOnErrorMs` (S-22). */
 const STALE_MAX_MS = 30_000;
 const AUDIENCE_MAX = 1_024;
 
@@ -23,7 +23,7 @@ const BINDING: Shape<PresentedBinding> = {
   deviceId: presented,
 };
 
-/** The requirements on a session. */
+/** The validators for `Requirements`. */
 export const REQUIREMENTS: Shape<Requirements> = {
   minAal: narrowing(whole(0, 3)),
   maxAuthAgeMs: narrowing(within(0, Number.MAX_SAFE_INTEGER, "ms")),
@@ -36,7 +36,7 @@ const REVISION: Shape<Revision> = {
   sequence: whole(0, Number.MAX_SAFE_INTEGER),
 };
 
-/** The options of `validate` and `peek`. */
+/** The validators for the options of `validate` and `peek`. */
 export const VALIDATE: Shape<ValidateOptions> = {
   tenantId: narrowing(name),
   audienceClientIds: narrowing(texts(1, AUDIENCE_MAX)),

@@ -1,6 +1,6 @@
 import type { FillRefusal } from "../cache/verdict.js";
 
-/** The numbers of answers and reported uses since the client was made. */
+/** The totals of validations and reports since the client was created. */
 export interface ValidationCounters {
   /** The number of validations that used a cached session. */
   hits: number;
@@ -50,7 +50,7 @@ export function createValidationCounters(): ValidationCounters {
   };
 }
 
-/** Adds one to the count under a name. */
+/** Increments the counter with this name. */
 export function countOne<K extends string>(counts: Partial<Record<K, number>>, name: K): void {
   counts[name] = (counts[name] ?? 0) + 1;
 }

@@ -10,7 +10,7 @@ import type { Conditions, ValidateOptions } from "./validate-options.js";
 import { VALIDATE } from "./validate-shapes.js";
 import type { Validation } from "./validation.js";
 
-/** A session that is followed, as an answer showed it, and the token family to ask about. */
+/** A followed session as it was last returned, and the token family to validate. */
 export interface Followed {
   readonly session: Session;
   readonly tokenFamily: Revision;
@@ -18,21 +18,21 @@ export interface Followed {
 
 /** The tenants that a call may be for. */
 export interface TenantScope {
-  /** None means all that the caller may see. */
+  /** An empty list means all tenants that the caller may access. */
   readonly tenantIds: readonly string[];
-  /** True if a call that names no tenant means any of them, and is no mistake. */
+  /** True if a call without a tenant accepts any of these tenants instead of being an error. */
   readonly isAny?: boolean;
 }
 
-/** One call, with everything it needs read once. */
+/** The parsed arguments of one validation. */
 export interface ValidationInput {
   readonly kind: "asked";
-  /** Undefined: any tenant of the client. */
+  /** Undefined if any of the client's tenants is accepted. */
   readonly tenantId: string | undefined;
-  /** Empty for a followed session. */
+  /** The token, or an empty string when a followed session is validated. */
   readonly token: string;
   readonly sessionId: string;
-  /** The digest of the token; for a followed session a name that no token has. */
+  /** The token's digest. For a followed session, it is a key that cannot collide with a digest. */
   readonly digest: string;
   readonly followed: Followed | undefined;
   readonly touch: boolean;
@@ -45,8 +45,9 @@ export interface ValidationInput {
 const NO_OPTIONS: ValidateOptions = {};
 
 /**
- * Reads a call, or answers it at once if the token cannot be one. A token comes from outside,
- * so whatever it is has an answer; an option of the wrong kind throws.
+ * Parses a validation's arguments, or returns the result directly if the token is missing or
+ * malformed. The token is untrusted input and never causes an exception, but an invalid option
+ * does.
  */
 export function readCall(
   token: unknown,
@@ -61,7 +62,7 @@ export function readCall(
   if (text === "") return { kind: "invalid", outcome: "no-token" };
   const digest = text === undefined ? undefined : keptDigest(text);
   if (text === undefined || digest === undefined) return { kind: "invalid", outcome: "malformed" };
-  // A text with the digest of an entry is that token: its shape and checksum were checked before.
+  // A string with a cached digest is that entry's token, so its format and checksum need no check.
   const entry = cache.entryOfDigest(digest);
   const sessionId = entry?.facts.session.sessionId ?? sessionIdIn(text);
   if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
@@ -70,7 +71,7 @@ export function readCall(
     tenantId,
     token: text,
     sessionId,
-    // The entry's own string is compared by its address from here on.
+    // Reuse the entry's own string, so that later comparisons are pointer comparisons.
     digest: entry?.digest ?? digest,
     followed: undefined,
     touch: options.touch ?? true,
@@ -81,7 +82,7 @@ export function readCall(
   };
 }
 
-/** Makes the request about a followed session. Nobody used it, and nobody accepts a stale answer. */
+/** Builds the validation of a followed session. It is not activity and accepts no stale result. */
 export function askFollowed(
   followed: Followed,
   minRevision: Revision | undefined,
@@ -105,12 +106,15 @@ export function askFollowed(
   };
 }
 
-/** Names a request, so that no tenant joins another's or is held back by it (P-103). */
+/**
+ * Returns a request's key. It includes the tenant, so tenants never share a request or a retry
+ * delay (P-103).
+ */
 export function keyOf({ digest, tenantId = "" }: ValidationInput): string {
   return `${digest}/${tenantId}`;
 }
 
-/** True if a call asked about another tenant than this one. */
+/** True if the call named a tenant other than `tenantId`. */
 export function isForAnother(asked: ValidationInput, tenantId: string): boolean {
   return asked.tenantId !== tenantId && asked.tenantId !== undefined;
 }

@@ -44,9 +44,9 @@ export type Validation =
 /** The result of validating a valid token. */
 export interface ValidResult extends Added<{
   /**
-   * How much longer you may rely on this result, in milliseconds: until the lease ends or the token
-   * expires, whichever comes first. It is 0 if the result must not be cached. A fake result in a
-   * test may omit it.
+   * How long you may rely on this result, in milliseconds from when you called `validate`. It ends
+   * with the lease, or when the token expires if that is sooner. It is 0 if the result must not be
+   * cached. A fake result in a test may omit it.
    */
   readonly holdsForMs: number;
 }> {

@@ -35,10 +35,10 @@ import {
 } from "./validation-input.js";
 import type { ValidationResult } from "./validation-result.js";
 
-/** The number of requests for one call, if no answer may be used. */
+/** The maximum number of requests for one validation whose responses keep being discarded. */
 const REQUESTS_MAX = 3;
 
-/** The failures after which a stale answer is allowed: none says that this service may not ask. */
+/** The failures that allow a stale result. Authentication and permission failures are excluded. */
 const STALE_AFTER: ReadonlySet<FailureReason> = new Set<FailureReason>([
   "unreachable",
   "timeout",
@@ -52,10 +52,10 @@ const STALE_AFTER: ReadonlySet<FailureReason> = new Set<FailureReason>([
   "too-many-calls",
 ]);
 
-/** The verdict on a session of another tenant than the call's: as if there were none. */
+/** The verdict for another tenant's session, which is treated as if it did not exist. */
 const FOREIGN = { kind: "refused", outcome: "not-found" } as const;
 
-/** The parts of a validator. */
+/** The validator's dependencies. */
 interface ValidatorParts {
   readonly options: ResolvedOptions;
   readonly transport: Transport;
@@ -64,11 +64,13 @@ interface ValidatorParts {
   readonly touches: TouchReporter;
   readonly refusals: TenantRefusals;
   readonly counters: ValidationCounters;
-  /** Called with each answer of the authority about a token. */
+  /** Called with each of the authority's responses for a token. */
   readonly onAnswer: (request: PendingValidation, reply: ValidationReply) => void;
 }
 
-/** Answers tokens: from memory if that keeps the promise, otherwise by asking. */
+/**
+ * Validates tokens: from the cache while a lease allows it, and otherwise through the authority.
+ */
 export class Validator {
   readonly #parts: ValidatorParts;
   readonly #clock: Clock;
@@ -83,12 +85,12 @@ export class Validator {
     this.#batcher = new Batcher(parts.transport, parts.options);
   }
 
-  /** The number of requests on their way to the authority. */
+  /** The number of requests in flight to the authority. */
   get inFlight(): number {
     return this.#flights.count;
   }
 
-  /** Answers from memory; undefined if the authority has to be asked. */
+  /** Validates from the cache only; undefined on a cache miss. */
   recall(
     token: unknown,
     options: ValidateOptions | undefined,
@@ -99,7 +101,7 @@ export class Validator {
     return this.#fromMemory(asked, instantOf(this.#clock));
   }
 
-  /** Answers one token at once from memory, or by asking. It throws for a programmer's error alone. */
+  /** Validates a token. A cache hit returns synchronously. Throws only for an invalid option. */
   answer(
     token: unknown,
     options: ValidateOptions | undefined,
@@ -111,7 +113,7 @@ export class Validator {
     return this.#answer(asked);
   }
 
-  /** Answers for a followed session: live, and of the same token family, or not. */
+  /** Checks that a followed session is still live and still has the same token family. */
   async answerFollowed(
     followed: Followed,
     minRevision: Revision | undefined,
@@ -120,8 +122,9 @@ export class Validator {
   }
 
   #answer(asked: ValidationInput): ValidationResult | Promise<ValidationResult> {
-    // A miss keeps a copy. If the objects of `readCall` outlived collections while a cache fills,
-    // V8 would make all later ones in the old generation, those of hits too.
+    // Copy the input on a miss. If the objects from `readCall` survived garbage collections while
+    // the cache fills, V8 would allocate all later ones in the old generation, including those for
+    // hits.
     return this.#fromMemory(asked, instantOf(this.#clock)) ?? this.#miss({ ...asked });
   }
 
@@ -139,7 +142,8 @@ export class Validator {
     if (hit.kind === "miss") return undefined;
     const { facts } = hit.entry;
     const elapsedMs = ageMs(hit.entry.sentAt, now);
-    // A report may come too late to save it: the authority records this use itself.
+    // Near the idle deadline a background touch could arrive too late, so ask the authority
+    // directly.
     if (asked.touch && this.#isNearIdle(facts, elapsedMs)) return undefined;
     counters.hits += 1;
     if (isForAnother(asked, facts.session.tenantId)) return this.#refuse(facts, FOREIGN);
@@ -160,7 +164,10 @@ export class Validator {
     };
   }
 
-  /** Answers by a tombstone. Another tenant is not told that the session was, or why it ended. */
+  /**
+   * Rejects a session that has a tombstone. Another tenant gets `not-found` and learns nothing
+   * about it.
+   */
   #deny(
     asked: ValidationInput,
     { outcome, ended }: Extract<Hit, { kind: "denied" }>,
@@ -192,7 +199,7 @@ export class Validator {
     }
   }
 
-  /** Judges an answer for this caller, which asked the request or joined it. */
+  /** Checks a response on behalf of one caller, which either sent the request or joined it. */
   #judge(
     asked: ValidationInput,
     flight: Flight,
@@ -237,14 +244,14 @@ export class Validator {
     };
   }
 
-  /** Joins the flight of this token, or starts one; undefined if too many are on their way. */
+  /** Joins the token's request in flight, or starts one; undefined if `inFlightMax` is reached. */
   #board(asked: ValidationInput, key: string): Flight | undefined {
     const { cache, options } = this.#parts;
     const known = this.#flights.find(key, (request) => cache.isJoinable(request));
     if (known !== undefined && asked.minRevision === undefined) return known;
     if (this.#flights.count >= options.inFlightMax) return undefined;
     const sending: Sending = { key, request: undefined };
-    // A call with conditions is a use only once they are known to be met.
+    // A call with conditions counts as activity only after the conditions have passed.
     const touch = asked.touch && asked.conditions === undefined;
     const flight = { sending, touch, arrival: this.#fly(asked, sending, touch) };
     this.#flights.add(flight);
@@ -284,13 +291,18 @@ export class Validator {
     }
   }
 
-  /** Keeps an answer out of memory if the events of its tenant may not arrive (P-62). */
+  /**
+   * Marks a response as not cacheable if this client may not receive its tenant's events (P-62).
+   */
   #ifCovered(reply: ValidationReply): ValidationReply {
     const isCovered = this.#parts.watch.coverage.includes(reply.session?.tenantId ?? "");
     return isCovered ? reply : { ...reply, cacheable: false };
   }
 
-  /** Answers for an authority that did not: `unavailable`, or stale if the call site allows it. */
+  /**
+   * Returns the result after a failed call: `stale` if the caller allows it, and `unavailable`
+   * otherwise.
+   */
   #unanswered(asked: ValidationInput, error: SessionAuthorityError): ValidationResult {
     const { cache, counters } = this.#parts;
     const now = instantOf(this.#clock);
@@ -342,13 +354,19 @@ export class Validator {
   }
 }
 
-/** Takes the session out of an answer about another tenant's, which makes it unusable (P-103). */
+/**
+ * Removes the session from a response about another tenant, so that the response is discarded
+ * (P-103).
+ */
 function ofTenant(reply: ValidationReply, tenantIds: readonly string[]): ValidationReply {
   const isForeign = reply.session !== undefined && !isServed(tenantIds, reply.session.tenantId);
   return isForeign ? { ...reply, session: undefined } : reply;
 }
 
-/** Completes the answer to a follower, which says nothing of a token, with the session it was shown. */
+/**
+ * Adds the already known session to a response for a followed session, which carries no session
+ * data.
+ */
 function withSession(reply: ValidationReply, { session }: Followed): ValidationReply {
   return { ...reply, session };
 }

@@ -6,19 +6,21 @@ import type { VisitState } from "./visit-state.js";
 
 const SAFE_METHODS = new Set(["GET", "HEAD", "OPTIONS"]);
 
-/** The gates that have told the process of a missing role. */
+/** The gates that have already emitted the process warning about a missing role. */
 const warned = new WeakSet<object>();
 
 /**
- * Does all that comes before a handler: origin, old cookie, validation, CSRF token, rotation.
- * A request without a valid session is let in; one that may not go on gets its refusal.
+ * Runs the steps before a handler: origin check, exchange of an imported cookie, validation, CSRF
+ * token check and periodic rotation. Returns a refusal if the request must stop. A request without
+ * a valid session is let through, because each route decides whether it needs one.
  */
 export async function admit<Native>(
   state: VisitState<Native>,
 ): Promise<SessionRefusal | undefined> {
   const { request, parts, cookies } = state;
   const { csrf, whenUnavailable } = parts.options;
-  // A handshake is a GET that opens a way to change things, and its answer takes no cookie along.
+  // A WebSocket handshake is a GET that can lead to state changes, and its response cannot set
+  // cookies.
   const isHandshake = request.header("upgrade")?.toLowerCase() === "websocket";
   const isUnsafe = !SAFE_METHODS.has(request.method);
   const isForgeable =
@@ -26,7 +28,7 @@ export async function admit<Native>(
   if (isForgeable && isCrossOrigin(request.header, csrf?.trustedOrigins ?? [])) {
     return new SessionRefusal("cross-origin");
   }
-  // The form is read first: a body that comes slowly must not age the validation.
+  // Read the form before validating, so that a slow body cannot outlast the validation.
   const needsToken = isForgeable && isUnsafe && parts.csrfTokens !== undefined;
   const submitted = needsToken ? await submittedCsrfToken(state) : undefined;
 
@@ -47,10 +49,13 @@ export async function admit<Native>(
   return isUnknown && whenUnavailable !== "continue" ? state.refuse() : undefined;
 }
 
-/** Clears a cookie that the authority does not know: with every image it would meet the limit of misses. */
+/**
+ * Clears a cookie whose token is unknown. Otherwise every request, even for an image, would count
+ * against the authority's rate limit for unknown tokens.
+ */
 function clearIfUnknown<Native>({ validation, token, cookies, parts }: VisitState<Native>): void {
   if (validation.kind !== "invalid" || validation.outcome !== "not-found") return;
-  // An old store that is still in use needs its cookie.
+  // Keep the imported cookie if the old store is still in use.
   if (token !== undefined || parts.options.imported?.keep !== true) cookies?.clear();
 }
 
@@ -82,17 +87,19 @@ async function exchange<Native>(state: VisitState<Native>, importedId: string): 
   }
 }
 
-/** True if this request presents its token for a periodic rotation. */
+/** True if this request should perform a periodic rotation of its token. */
 function claimRotation<Native>(state: VisitState<Native>): boolean {
   const { token, validation, request } = state;
   const { schedule, options } = state.parts;
   if (schedule === undefined || token === undefined || state.cookies === undefined) return false;
-  // A thief who rotates first leaves the owner a retired token. Presented late, it ends the session.
+  // If a thief rotated first, the real user has a retired token. Rotating with it makes the
+  // authority detect the reuse and revoke the session.
   if (validation.kind === "invalid") {
     return validation.outcome === "rotated" && schedule.claimRetired(token);
   }
   if (validation.kind !== "valid") return false;
-  // The response with the successor may be lost, so each request in the grace is handed it.
+  // The response with the new token may have been lost, so every request in the grace period
+  // fetches it.
   if (validation.superseded) return true;
   const isChosen = options.rotation?.when?.(request.native) ?? request.method === "GET";
   return isChosen && schedule.claim(token, validation.session);
@@ -116,7 +123,10 @@ async function rotate<Native>(state: VisitState<Native>): Promise<void> {
   }
 }
 
-/** Tells of a failure that no handler sees. A missing role lasts, so it is told without a logger too. */
+/**
+ * Logs a failure that no handler sees. A missing role is permanent, so it also emits one process
+ * warning.
+ */
 function report<Native>(parts: GateParts<Native>, message: string, reason: FailureReason): void {
   parts.options.logger?.warn(message, { reason });
   if (reason !== "caller-not-allowed" || warned.has(parts)) return;

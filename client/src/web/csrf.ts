@@ -4,9 +4,9 @@ import { bytes, type Kind, listOf } from "../options/kinds.js";
 import { isSigned, sign } from "./signatures.js";
 
 /*
- * The two defences against requests that another site makes a browser send (S-61). The first asks
- * the browser where the request came from, as Go's `http.CrossOriginProtection` does. The second is
- * the signed double-submit token of OWASP's cheat sheet on CSRF.
+ * The two defences against cross-site request forgery (S-61). The first checks the browser's origin
+ * headers, like Go's `http.CrossOriginProtection`. The second is the signed double-submit token
+ * from the OWASP CSRF cheat sheet.
  */
 
 /**
@@ -22,12 +22,12 @@ export function isCrossOrigin(
   if (origin !== undefined && trustedOrigins.includes(origin)) return false;
   const site = header("sec-fetch-site");
   if (site !== undefined) return site !== "same-origin" && site !== "none";
-  // Without either header it is no browser, and has no cookies but its own.
+  // A request without either header is not from a browser, so it cannot carry a victim's cookies.
   if (origin === undefined) return false;
   return !URL.canParse(origin) || new URL(origin).host !== header("host");
 }
 
-/** The kind of the secrets of CSRF tokens. */
+/** The validator for CSRF secrets. */
 export const csrfSecrets: Kind<readonly string[]> = listOf(bytes(32, 1_024), 1, 4);
 
 /**

@@ -1,4 +1,7 @@
-/** The bytes of a form in which a CSRF token is looked for: they are read before any check. */
+/**
+ * How many bytes of a form are searched for a CSRF token. The limit matters because they are read
+ * before any check.
+ */
 const FORM_BYTES_MAX = 65_536;
 
 /** Reads the fields at the beginning of a URL-encoded form, and leaves the body to the handler. */
@@ -12,7 +15,7 @@ export async function peekForm(request: Request): Promise<Record<string, string>
     if (value === undefined) break;
     form += Buffer.from(value.subarray(0, FORM_BYTES_MAX - form.length)).toString("latin1");
   }
-  // Not awaited: that of a copy settles only when the original has been read too.
+  // Do not await this: cancelling a cloned body settles only after the original has been read too.
   reader?.cancel().catch(() => undefined);
   return Object.fromEntries(new URLSearchParams(form));
 }

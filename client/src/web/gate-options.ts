@@ -121,7 +121,10 @@ const RULE: Shape<Rule> = {
   allowAnonymous: flag,
 };
 
-/** Reads a rule. Throws `InvalidArgumentError` for a demand that is misspelt, or given and missing. */
+/**
+ * Validates a rule. Throws `InvalidArgumentError` for a requirement that is misspelt or explicitly
+ * undefined.
+ */
 export function readRule(given: Rule = {}): Rule {
   return readOptions(given, RULE);
 }
@@ -158,7 +161,7 @@ export function readGateOptions<Native>(given: GateOptions<Native>): GateOptions
   });
 }
 
-/** Makes the kind of an object in which some options cannot be left out. */
+/** Creates the validator for a nested object with required keys. */
 function having<Options>(
   required: readonly (keyof Options & string)[],
   shape: Shape<Options>,

@@ -40,7 +40,7 @@ export function expressSessionCookie(secret: string | readonly string[]): Import
   };
 }
 
-/** Makes the `Set-Cookie` that clears it. */
+/** Returns the `Set-Cookie` value that deletes the old store's cookie. */
 export function clearImported({ name, domain }: ImportedCookie): string {
   const cleared = { name, value: "", path: "/", secure: true, maxAge: 0 };
   return stringifySetCookie(domain === undefined ? cleared : { ...cleared, domain });

@@ -7,7 +7,10 @@ import type { GateRequest } from "./gate-parts.js";
 import type { SessionRefusal } from "./refusal.js";
 import type { Visit } from "./session-gate.js";
 
-/** Describes a request of Node, which ends with its response or its upgraded connection. */
+/**
+ * Converts a Node request to a `GateRequest`, which ends with the response or the upgraded
+ * connection.
+ */
 export function describeRequest(
   request: IncomingMessage,
   end: ServerResponse | Duplex,
@@ -20,8 +23,8 @@ export function describeRequest(
     header: (name) =>
       (headers[name] ?? (name === "host" ? headers[":authority"] : undefined))?.toString(),
     onEnd: (listener) => {
-      // The response alone does not tell: one of HTTP/2 is never `destroyed`, and one that waits
-      // behind another on its connection never closes.
+      // Watch the socket as well as the response. An HTTP/2 response is never `destroyed`, and a
+      // pipelined response that is still queued never emits `close`.
       function onClose(): void {
         end.off("close", onClose);
         socket.off("close", onClose);
@@ -33,13 +36,13 @@ export function describeRequest(
   };
 }
 
-/** Adds the cookies at the last moment, so that no handler, or handler of errors, overwrites them. */
+/** Adds the cookies just before the headers are sent, so that no handler can overwrite them. */
 export function writeHeadersInTime(visit: Visit, response: ServerResponse): void {
   onHeaders(response, () => {
     visit.writeHeaders({
       has: (name) => response.hasHeader(name),
       set: (name, value) => response.setHeader(name, value),
-      // Into a new list: the one that a handler has set may be shared with other responses.
+      // Build a new array, because the handler's array may be shared with other responses.
       append: (name, value) =>
         response.setHeader(name, [response.getHeader(name) ?? [], value].flat().map(String)),
     });

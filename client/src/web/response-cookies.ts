@@ -6,7 +6,9 @@ import { clearImported } from "./imported-cookie.js";
 import type { Issued } from "./request-session.js";
 import { type CookieKind, readCookie } from "./session-cookies.js";
 
-/** The cookies that one response is going to set. Of each kind the last one counts. */
+/**
+ * The cookies that one response will set. A later cookie replaces an earlier one of the same kind.
+ */
 export class ResponseCookies<Native> {
   readonly #parts: GateParts<Native>;
   readonly #requestCookies: string | undefined;
@@ -18,7 +20,7 @@ export class ResponseCookies<Native> {
     this.#requestCookies = requestCookies;
   }
 
-  /** Hands out a new token, with the cookies that go with it. */
+  /** Sets the cookies for a newly issued token. */
   set({ token, recoveryToken, session }: Issued): void {
     const { cookies, options } = this.#parts;
     this.onlyWhile(undefined);
@@ -32,8 +34,8 @@ export class ResponseCookies<Native> {
   }
 
   /**
-   * Withholds the cookies if their token ends before the response begins. A slow response would
-   * otherwise put it over the one that a login in another tab has set meanwhile.
+   * Withholds the cookies if their token ends before the response is sent. Otherwise a slow
+   * response could overwrite the cookie that a login in another tab has set in the meantime.
    */
   onlyWhile(valid: Follow | undefined): void {
     this.#condition?.close();
@@ -48,7 +50,7 @@ export class ResponseCookies<Native> {
     this.#pending.set("csrf", cookies.set(csrfTokens.issue(session.sessionId), session, "csrf"));
   }
 
-  /** Clears the cookies of a session that has ended, but for its recovery token. */
+  /** Clears the cookies of an ended session, except for the recovery cookie. */
   clear(): void {
     const { cookies, csrfTokens } = this.#parts;
     this.onlyWhile(undefined);
@@ -63,7 +65,7 @@ export class ResponseCookies<Native> {
     this.#pending.set("recovery", cookies.clear("recovery"));
   }
 
-  /** Returns the values of `Set-Cookie`, as the response begins. */
+  /** Returns the `Set-Cookie` values. Call it when the response headers are about to be sent. */
   take(): string[] {
     const ended = this.#condition?.signal.reason as Validation | undefined;
     this.onlyWhile(undefined);

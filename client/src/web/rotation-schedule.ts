@@ -3,17 +3,24 @@ import type { Clock } from "../base/clock.js";
 import type { Session } from "../base/session.js";
 import { tokenDigest } from "../base/token.js";
 
-/** The tokens that are remembered, as many as a cache holds by default. One that is forgotten rotates later. */
+/**
+ * The number of tokens to track, equal to the default cache size. An evicted token rotates later
+ * than scheduled.
+ */
 const TOKENS_MAX = 100_000;
-/** The pause between two attempts with one token, in ms: it spares an authority that is away. */
+/**
+ * The delay between two rotation attempts for one token, in ms. It limits the load during an
+ * outage.
+ */
 const RETRY_MS = 10_000;
 
 /**
- * Says when a token is old enough to be rotated.
+ * Decides when a token is old enough to be rotated.
  *
- * A session does not tell the age of its token, and what a browser says of it cannot be trusted.
- * But a rotation is an update, so the token is at least as old as the last update was when this
- * process first saw it. So no token is rotated early, by any number of processes with any clocks.
+ * A session does not include its token's age, and the browser cannot be trusted to report it. But a
+ * rotation counts as an update, so the token is at least as old as the session's last update was
+ * when this process first saw it. No token is therefore rotated early, whatever the number of
+ * processes and their clocks.
  */
 export class RotationSchedule {
   readonly #dueAtMs = new BoundedMap<string, number>(TOKENS_MAX, () => undefined);
@@ -30,7 +37,10 @@ export class RotationSchedule {
     return this.#claim(tokenDigest(token), this.#everyMs - Math.max(0, lastSeenAtMs - updatedAtMs));
   }
 
-  /** True for the one request that should show a retired token to the authority now. */
+  /**
+   * True for the one request that should now present a retired token to the authority, to detect
+   * reuse.
+   */
   claimRetired(token: string): boolean {
     return this.#claim(`retired ${tokenDigest(token)}`, 0);
   }

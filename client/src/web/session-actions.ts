@@ -36,7 +36,10 @@ const LOGIN: Shape<LoginOptions> = {
   notAfterMs: ROTATE.notAfterMs,
 };
 
-/** The `RequestSession` of every adapter. Its state is private, so a logged request shows no token. */
+/**
+ * The `RequestSession` implementation of all adapters. Its state is private, so logging a request
+ * shows no token.
+ */
 export class SessionActions<Native> implements RequestSession {
   readonly #state: VisitState<Native>;
   #lastChange: Promise<unknown> | undefined;
@@ -64,7 +67,8 @@ export class SessionActions<Native> implements RequestSession {
   async ensure(options: StartOptions = {}): Promise<Session> {
     return await this.#change(async ({ validation }) => {
       if (validation.kind === "valid") return validation.session;
-      // A new cookie would replace the one that a login has just set.
+      // Do not create a session here, because its cookie would replace the one that a login has
+      // just set.
       if (validation.kind === "invalid" && validation.outcome === "rotated")
         throw this.#state.refuse();
       this.#expectNoResponse();
@@ -74,7 +78,7 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   async login(options: LoginOptions): Promise<Issued> {
-    // It is read before a session is ended for it, and alike whether or not there is a visitor's.
+    // Validate the options first, so that an invalid login never revokes the current session.
     const { subject, ...given } = readOptions(options, LOGIN);
     readArgument(subject, "subject", name);
     return await this.#change(async ({ sessions, session, token = "", parts }) => {
@@ -85,7 +89,8 @@ export class SessionActions<Native> implements RequestSession {
         device: this.#deviceOf(given),
       };
       if (session === undefined) return await this.#create({ ...details, subject });
-      // A session keeps its client, so another's visitor would become that client's user.
+      // A session keeps its client id, so only carry over an anonymous session of this adapter's
+      // client.
       if (session.subject === "" && session.clientId === (parts.options.clientId ?? "")) {
         const bound = await sessions.rotate(token, {
           ...details,
@@ -94,13 +99,15 @@ export class SessionActions<Native> implements RequestSession {
         });
         if (bound.kind === "rotated") return this.#adopt(bound);
       } else {
-        // As replaced, so that requests under way with the old token do not clear the new cookie.
+        // The reason `replaced` keeps requests in flight with the old token from clearing the new
+        // cookie.
         await sessions.revoke({ token }, { reason: "replaced" });
       }
       try {
         return await this.#create({ ...details, subject });
       } catch (error) {
-        // The token has ended, and a cookie that is answered `rotated` is never cleared.
+        // The old token is revoked but validates as `rotated`, which never clears a cookie, so
+        // clear it here.
         this.#forget();
         throw error;
       }
@@ -134,7 +141,8 @@ export class SessionActions<Native> implements RequestSession {
   async update(options: UpdateOptions): Promise<Session> {
     return await this.#change(async (state) => {
       this.#validSession();
-      // The authority is told the id alone, which outlasts a rotation that cut off this token.
+      // The update names only the session id, so first check that a rotation has not invalidated
+      // this token.
       const { sessionId } = await this.#validateAgain();
       try {
         const { session } = await state.sessions.update(sessionId, {
@@ -146,7 +154,7 @@ export class SessionActions<Native> implements RequestSession {
       } catch (error) {
         const reason = error instanceof SessionAuthorityError ? error.reason : undefined;
         if (reason !== "session-not-live" && reason !== "session-not-found") throw error;
-        // The cookie stays: a login in another tab may be what ended the session.
+        // Keep the cookie, because a login in another tab may have ended the session.
         throw new SessionRefusal("not-found", { cause: error });
       }
     });
@@ -163,14 +171,15 @@ export class SessionActions<Native> implements RequestSession {
       if (recovery.kind === "live") throw state.refuse();
       if (recovery.kind === "invalid") throw state.refuse(recovery);
       state.adopt(recovery);
-      // The device has not been compared yet.
+      // Validate the new token, because a recovery does not check the binding.
       await state.validate();
       return this.#validSession();
     });
   }
 
   follow(): Follow {
-    // Following checks no binding, so a token that was refused here is not followed.
+    // `follow` does not check the binding, so do not follow a token that this request's validation
+    // rejected.
     if (this.session !== undefined) return this.#state.follow();
     return { signal: AbortSignal.abort(this.validation), close: () => undefined };
   }
@@ -180,7 +189,7 @@ export class SessionActions<Native> implements RequestSession {
     return session === undefined ? "" : (parts.csrfTokens?.issue(session.sessionId) ?? "");
   }
 
-  /** Makes one change after the other, and none where nobody could say what the token is worth. */
+  /** Runs changes one at a time, and refuses them if the token could not be checked. */
   async #change<Result>(change: (state: VisitState<Native>) => Promise<Result>): Promise<Result> {
     const changed = Promise.allSettled([this.#lastChange]).then(async () => {
       if (this.validation.kind === "unavailable") throw this.#state.refuse();
@@ -195,13 +204,13 @@ export class SessionActions<Native> implements RequestSession {
     return this.session;
   }
 
-  /** Asks anew: a body that came slowly may lie between the first answer and this call. */
+  /** Validates again, because a slow request body may have arrived since the first validation. */
   async #validateAgain(requirements: Requirements = {}): Promise<Session> {
     const state = this.#state;
     const { binding, token, validation } = state;
     const answer = await state.sessions.validate(token, { binding, requirements, touch: false });
     if (answer.kind !== "valid") throw state.refuse(answer);
-    // A change that the handler has made meanwhile is newer.
+    // Do not overwrite the result of a change that the handler made in the meantime.
     if (state.validation === validation) state.validation = answer;
     return answer.session;
   }
@@ -241,7 +250,7 @@ export class SessionActions<Native> implements RequestSession {
   }
 }
 
-/** The validation that a call amounts to which has just returned a live session. */
+/** Builds a valid result for a session that the authority has just returned. */
 function answerOf(session: Session): Validation {
   return {
     kind: "valid",

@@ -32,7 +32,7 @@ export interface CookieOptions {
   readonly recoveryPath?: string;
 }
 
-/** The kinds of `CookieOptions`. */
+/** The validators for `CookieOptions`. */
 export const COOKIE: Shape<CookieOptions> = {
   name: matching(
     /^__Host-[\w.-]{1,57}$/,
@@ -77,7 +77,7 @@ export class SessionCookies {
     this.#cookies = {
       session,
       csrf: { ...session, name: `${name}-csrf`, httpOnly: false },
-      // The prefix __Host- allows no path.
+      // The __Host- prefix requires Path=/, so this cookie uses __Secure-.
       recovery: {
         ...session,
         name: `${name.replace("__Host-", "__Secure-")}-recovery`,
@@ -102,7 +102,7 @@ export class SessionCookies {
    * with the token, because `Max-Age` is computed from its timestamps.
    */
   set(token: TokenLike, session: Session, kind: CookieKind = "session"): string {
-    // All three instants are the store's, so the clock of this machine plays no part.
+    // All three timestamps come from the session store, so this machine's clock does not matter.
     const nowMs = Math.max(session.lastSeenAtMs, session.updatedAtMs);
     const seconds = Math.ceil((session.absoluteExpiresAtMs - nowMs) / 1_000);
     return stringifySetCookie({

@@ -79,7 +79,7 @@ export class SessionGate<Native> {
         state.hasResponded = true;
         const cookies = state.cookies?.take() ?? [];
         for (const cookie of cookies) headers.append("set-cookie", cookie);
-        // No cache may hand a token to others, or keep a page beyond a logout in this browser.
+        // Keep HTTP caches from serving a token to other users, or a private page after a logout.
         if (cookies.length > 0 || (state.token !== undefined && !headers.has("cache-control"))) {
           headers.set("cache-control", "no-store");
         }
@@ -88,7 +88,10 @@ export class SessionGate<Native> {
   }
 }
 
-/** Returns the refusal of a visit, by the gate or by a rule if there is one. */
+/**
+ * Returns the refusal for a request, from the gate's own checks or from `rule`; undefined if it may
+ * proceed.
+ */
 export async function refusalOf(visit: Visit, rule?: Rule): Promise<SessionRefusal | undefined> {
   if (visit.refusal !== undefined || rule === undefined) return visit.refusal;
   try {

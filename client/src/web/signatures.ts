@@ -1,11 +1,14 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 
-/** Returns the HMAC-SHA-256 of a text, in base64url. */
+/** Returns the HMAC-SHA-256 of a string, in base64url. */
 export function sign(text: string, secret: string): string {
   return createHmac("sha256", secret).update(text).digest("base64url");
 }
 
-/** True if one of the secrets made a signature, in base64 or base64url. Compares in constant time. */
+/**
+ * True if `signature` (base64 or base64url) was made with one of the secrets. Compares in constant
+ * time.
+ */
 export function isSigned(text: string, signature: string, secrets: readonly string[]): boolean {
   const given = Buffer.from(signature, "base64");
   return secrets.some((secret) => {

@@ -10,7 +10,9 @@ import type { Issued } from "./request-session.js";
 import { ResponseCookies } from "./response-cookies.js";
 import { readBearerToken, readCookie } from "./session-cookies.js";
 
-/** The failures that pass by themselves, and are answered with 503. Others are the handler's. */
+/**
+ * The temporary failures, which become a 503 refusal. Other errors are passed on to the handler.
+ */
 const PASSING: ReadonlySet<FailureReason> = new Set([
   "unreachable",
   "timeout",
@@ -29,16 +31,19 @@ const PASSING: ReadonlySet<FailureReason> = new Set([
   "not-started",
 ] as const);
 
-/** The answer for a request without a token. */
+/** The validation result for a request without a token. */
 export const NO_TOKEN: Validation = { kind: "invalid", outcome: "no-token" };
 
-/** The token of one request, the last answer about it, and the cookies that follow from both. */
+/** One request's token, its latest validation result, and the cookies to set in the response. */
 export class VisitState<Native> {
   readonly parts: GateParts<Native>;
   readonly request: GateRequest<Native>;
   readonly sessions: TenantSessions;
   readonly binding: PresentedBinding;
-  /** Undefined where the token came in `Authorization`: the cookies may be another session's. */
+  /**
+   * Undefined if the token came in `Authorization`, because the cookies may belong to another
+   * session.
+   */
   readonly cookies: ResponseCookies<Native> | undefined;
   token: string | undefined;
   validation = NO_TOKEN;
@@ -63,7 +68,7 @@ export class VisitState<Native> {
     return this.validation.kind === "valid" ? this.validation.session : undefined;
   }
 
-  /** The id in the cookie of the old store, where the request has that and no token. */
+  /** The session id in the old store's cookie, if the request has that cookie and no token. */
   get importedId(): string | undefined {
     const { imported } = this.parts.options;
     if (imported === undefined || this.token !== undefined) return undefined;
@@ -71,12 +76,12 @@ export class VisitState<Native> {
     return value === undefined ? undefined : imported.idOf(value);
   }
 
-  /** Validates the token with the request's binding, which counts as a use. */
+  /** Validates the token with the request's binding. This counts as activity. */
   async validate(): Promise<void> {
     this.validation = await this.sessions.validate(this.token, { binding: this.binding });
   }
 
-  /** Takes a new token as that of the request, and of its browser. */
+  /** Makes a newly issued token the request's token, and sets its cookies. */
   adopt(issued: Issued): void {
     this.token = issued.token.reveal();
     this.cookies?.set(issued);
@@ -91,7 +96,10 @@ export class VisitState<Native> {
     return follow;
   }
 
-  /** Makes the refusal for an answer that is not valid, and clears a cookie that is of no more use. */
+  /**
+   * Creates the refusal for a result that is not valid, and clears the cookie if it is no longer
+   * usable.
+   */
   refuse(answer: Validation = this.validation): SessionRefusal {
     if (answer.kind === "unavailable") {
       return new SessionRefusal("unavailable", { ...answer, cause: answer.reason });
@@ -106,7 +114,7 @@ export class VisitState<Native> {
   }
 }
 
-/** Awaits a call, and turns a failure that passes by itself into the refusal with 503. */
+/** Awaits a call, and converts a temporary failure to a 503 refusal. */
 export async function orUnavailable<Result>(call: Promise<Result>): Promise<Result> {
   try {
     return await call;
