@@ -74,47 +74,49 @@ const REASONS_BY_NUMBER = byNumber(REASONS);
 const ENTITIES_BY_NUMBER = byNumber(ENTITIES);
 const TRIGGERS_BY_NUMBER = byNumber(TRIGGERS);
 
-/** Converts an outcome to the wire. */
+/** Converts a validation outcome to its protobuf enum value. */
 export function toWireOutcome(outcome: ValidationOutcome): WireOutcome {
   return OUTCOMES[outcome];
 }
 
-/** Converts an outcome from the wire; undefined if this version does not know it. */
+/** Converts a protobuf validation outcome. Returns undefined if this version does not know it. */
 export function fromWireOutcome(outcome: WireOutcome): ValidationOutcome | undefined {
   return OUTCOMES_BY_NUMBER.get(outcome);
 }
 
-/** Converts a reason to the wire. */
+/** Converts a revocation reason to its protobuf enum value. */
 export function toWireReason(reason: RevocationReason): WireReason {
   return REASONS[reason];
 }
 
-/** Converts an entity to the wire. */
+/** Converts an initiating entity to its protobuf enum value. */
 export function toWireEntity(entity: InitiatingEntity): WireEntity {
   return ENTITIES[entity];
 }
 
-/** Converts a trigger to the wire. */
+/** Converts a rotation trigger to its protobuf enum value. */
 export function toWireTrigger(trigger: RotationTrigger): WireTrigger {
   return TRIGGERS[trigger];
 }
 
-/** Returns the reason a number stands for; undefined for a number the contract does not know. */
+/** Converts a protobuf revocation reason. Returns undefined for an unknown value. */
 export function fromWireReason(reason: number): RevocationReason | undefined {
   return REASONS_BY_NUMBER.get(reason);
 }
 
-/** Returns the entity a number stands for; undefined for a number the contract does not know. */
+/** Converts a protobuf initiating entity. Returns undefined for an unknown value. */
 export function fromWireEntity(entity: number): InitiatingEntity | undefined {
   return ENTITIES_BY_NUMBER.get(entity);
 }
 
-/** Returns the trigger a number stands for; undefined for UNSPECIFIED and unknown ones. */
+/**
+ * Converts a protobuf rotation trigger. Returns undefined for UNSPECIFIED and for unknown values.
+ */
 export function fromWireTrigger(trigger: number): RotationTrigger | undefined {
   return TRIGGERS_BY_NUMBER.get(trigger);
 }
 
-/** Converts the device fields that a policy compares to the wire. */
+/** Converts a policy's device binding settings to their protobuf message. */
 export function toWireBindingPolicy(binding: SessionPolicy["binding"]): BindingPolicy {
   return {
     ipAddress: BINDING_MODES[binding.ipAddress],
@@ -125,7 +127,7 @@ export function toWireBindingPolicy(binding: SessionPolicy["binding"]): BindingP
   };
 }
 
-/** Converts a revision to the wire. */
+/** Converts a revision to its protobuf message. */
 export function toWireRevision(revision: Revision): WireRevision {
   return {
     partition: revision.partition,
@@ -134,7 +136,7 @@ export function toWireRevision(revision: Revision): WireRevision {
   };
 }
 
-/** Converts a revision from the wire. Its numbers have been checked to be below 2^53. */
+/** Converts a protobuf revision. The caller must have checked that its numbers are below 2^53. */
 export function fromWireRevision(revision: WireRevision): Revision {
   return {
     partition: revision.partition,
@@ -143,7 +145,7 @@ export function fromWireRevision(revision: WireRevision): Revision {
   };
 }
 
-/** Converts the end of a session to the wire. */
+/** Converts the time and cause of a session's end to their protobuf message. */
 export function toWireEnd(end: SessionEnd): WireSessionEnd {
   return {
     reason: toWireReason(end.reason),
@@ -153,24 +155,24 @@ export function toWireEnd(end: SessionEnd): WireSessionEnd {
   };
 }
 
-/** Converts whole milliseconds, zero or more, to a duration. */
+/** Converts a non-negative integer of milliseconds to a protobuf `Duration`. */
 export function millisToDuration(durationMs: number): Duration {
   const { seconds, nanos } = splitMillis(durationMs);
   return { seconds: BigInt(seconds), nanos };
 }
 
-/** Converts whole milliseconds since the Unix epoch to an instant. */
+/** Converts an integer of milliseconds since the Unix epoch to a protobuf `Timestamp`. */
 export function millisToTimestamp(atMs: number): Timestamp {
   const { seconds, nanos } = splitMillis(atMs);
   return { seconds: BigInt(seconds), nanos };
 }
 
-/** Converts a valid value that is not negative to milliseconds, rounded down. */
+/** Converts a valid, non-negative duration or timestamp to milliseconds, rounded down. */
 export function floorMillis(value: Duration | Timestamp): number {
   return Number(value.seconds) * 1000 + Math.floor(value.nanos / 1_000_000);
 }
 
-/** Converts a valid value that is not negative to milliseconds, rounded up. */
+/** Converts a valid, non-negative duration or timestamp to milliseconds, rounded up. */
 export function ceilMillis(value: Duration | Timestamp): number {
   return Number(value.seconds) * 1000 + Math.ceil(value.nanos / 1_000_000);
 }

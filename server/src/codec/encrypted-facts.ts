@@ -6,24 +6,31 @@ import { KeyUnavailableError } from "../store/store-error.js";
 import { encodeFacts } from "./session-codec.js";
 
 /*
- * Facts whose attributes are encrypted (S-58). They are still a `Session`, to be decoded and
- * searched without a key: one without attributes that begins with the reserved field 1000.
+ * Encrypts the attributes inside a session's stored data, its `facts` (S-58). The result is still a
+ * valid `Session` message, so it can be decoded and searched without a key. It has no attributes,
+ * and begins with the reserved field 1000:
  *
- *   MARK · length of the field (2 bytes) · length of the key id (1) · key id · ciphertext · the rest
+ *   MARK · field length (2 bytes) · key id length (1 byte) · key id · ciphertext · other fields
  *
- * The plaintext is a `Session` of attributes alone. Protobuf merges by concatenation, so a
- * validation opens facts and still decodes nothing.
+ * The plaintext is a `Session` that contains only the attributes. Concatenating protobuf messages
+ * merges them, so a validation can decrypt the attributes without decoding anything.
  */
 
-/** The tag of field 1000. `server/lua/lib/version.lua` knows it too. */
+/** The protobuf tag of field 1000. It must match `server/lua/lib/version.lua`. */
 const MARK = Buffer.from([0xc2, 0x3e]);
-/** The length is a varint of two bytes always: they count to 16 KiB, and attributes have 8. */
+/**
+ * The field length is always a two-byte varint. That allows up to 16 KiB, and attributes are
+ * limited to 8 KiB.
+ */
 const FIELD_AT = 4;
 const KEY_ID_AT = 5;
 
 type Stored = Pick<SessionRecord, "sessionId" | "facts">;
 
-/** Encrypts the attributes of plain facts, where there are any and a key to write with. */
+/**
+ * Encrypts the attributes in the session data. Returns the data unchanged if it has no attributes
+ * or there is no write key.
+ */
 export function sealFacts({ writeKey }: Keyring, { sessionId, facts }: Stored): Buffer {
   if (writeKey === undefined) return facts;
   const session = Session.decode(facts);
@@ -46,8 +53,8 @@ export function sealFacts({ writeKey }: Keyring, { sessionId, facts }: Stored): 
 }
 
 /**
- * Returns stored facts with their attributes in plain; undefined where no key opens them. A caller
- * that knows the tenant saves their decoding.
+ * Returns the session data with its attributes decrypted, or undefined if no key decrypts them.
+ * Passing `knownTenantId` avoids decoding the data to find the tenant.
  */
 export function openFacts(
   { keys }: Keyring,
@@ -66,7 +73,7 @@ export function openFacts(
   return plain && Buffer.concat([rest, plain]);
 }
 
-/** Opens the facts of a record, or throws `KeyUnavailableError`. */
+/** Returns the record with its attributes decrypted, or throws `KeyUnavailableError`. */
 export function opened<Record extends Stored>(
   keyring: Keyring,
   record: Record,
@@ -77,12 +84,15 @@ export function opened<Record extends Stored>(
   return facts === record.facts ? record : { ...record, facts };
 }
 
-/** The refusal of a session whose attributes no key opens. */
+/** Creates the error for a session whose attributes cannot be decrypted. */
 export function keyUnavailable({ sessionId, facts }: Stored): KeyUnavailableError {
   return new KeyUnavailableError(sessionId, keyIdOf(facts) ?? "");
 }
 
-/** Returns stored facts as they would be written now: the very same if they are, undefined if no key opens them. */
+/**
+ * Re-encrypts session data for the current write key, or decrypts it if there is none. Returns the
+ * same buffer if no change is needed, and undefined if the data cannot be decrypted.
+ */
 export function resealFacts(keyring: Keyring, stored: Stored): Buffer | undefined {
   const facts = openFacts(keyring, stored);
   if (facts === undefined) return undefined;
@@ -90,7 +100,7 @@ export function resealFacts(keyring: Keyring, stored: Stored): Buffer | undefine
   return isCurrent ? stored.facts : sealFacts(keyring, { ...stored, facts });
 }
 
-/** Names the key that facts are encrypted under; undefined where they are plain. */
+/** Returns the id of the key that encrypted the attributes, or undefined if they are plaintext. */
 export function keyIdOf(facts: Buffer): string | undefined {
   if (facts[0] !== MARK[0] || facts[1] !== MARK[1]) return undefined;
   return facts.toString("latin1", KEY_ID_AT, KEY_ID_AT + (facts[FIELD_AT] ?? 0));

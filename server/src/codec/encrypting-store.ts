@@ -9,17 +9,17 @@ import { bindTraces } from "../tracing/active-traces.js";
 import { keyUnavailable, opened, openFacts, sealFacts } from "./encrypted-facts.js";
 
 /**
- * Wraps a store so that attributes are encrypted on their way in and decrypted on their way out:
- * no handler can forget it. A read that no key opens rejects with `KeyUnavailableError`.
+ * Wraps a store so that attributes are encrypted on writes and decrypted on reads, without relying
+ * on each handler. A read that cannot be decrypted rejects with `KeyUnavailableError`.
  *
- * Validations and searches show facts as they are stored, and their handlers open them: one
- * session without a key must not fail the others of a batch, and a follower needs none.
+ * `validate` and `find` return the data still encrypted, and their handlers decrypt it. One session
+ * with a missing key must not fail a whole batch, and checking a followed session needs no key.
  */
 export function encryptingStore(inner: SessionStore, keyring: () => Keyring): SessionStore {
   function seal(sessionId: string, facts: Buffer): Buffer {
     return sealFacts(keyring(), { sessionId, facts });
   }
-  // The change has been made, so no failure may say that nothing was applied (R5).
+  // The change has already been applied, so the error must not claim that nothing happened (R5).
   function shown<Result extends { readonly record: SessionRecord }>(result: Result): Result {
     const facts = openFacts(keyring(), result.record);
     if (facts === undefined)
@@ -65,8 +65,9 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
 }
 
 /**
- * Refuses to retire a token whose successor could not be handed out: its holder would be logged
- * out. A token that is not valid goes on to the store, which ends the session if it was stolen.
+ * Rejects the rotation of a valid token if the session cannot be decrypted. The new token could not
+ * be returned, so the user would be logged out. An invalid token is passed on to the store, which
+ * revokes the session if it detects token reuse.
  */
 async function refuseUnreadable(
   inner: SessionStore,

@@ -1,15 +1,15 @@
 import { Device, Session } from "@coatcheck/proto";
 
 /*
- * Finds sessions by facts that no index has.
+ * Searches for sessions by fields that have no index.
  *
- * The store never looks into facts, but it can compare bytes: a field is encoded as its number,
- * its length and its text, one after the other, so facts that have it contain these bytes. Others
- * may contain them by chance, in an attribute say. So what the store finds is read and compared
- * here.
+ * The store does not decode session data, but it can search it for bytes. Protobuf encodes a string
+ * field as its tag, length and text, so a matching session must contain that byte sequence. Other
+ * sessions may contain it by chance, for example in an attribute, so `matchesFilter` checks each
+ * result after decoding.
  */
 
-/** Facts of a session that are asked for. An empty one is not. */
+/** The field values to search for. An empty string matches any value. */
 interface SearchFilter {
   readonly clientId: string;
   readonly deviceId: string;
@@ -17,7 +17,7 @@ interface SearchFilter {
   readonly origin: string;
 }
 
-/** Returns the bytes that the facts of a session contain if it has what is asked for. */
+/** Returns the byte sequences that the stored data of every matching session contains. */
 export function encodeFilter({ clientId, deviceId, ipAddress, origin }: SearchFilter): Buffer[] {
   return [
     Session.encode(Session.create({ clientId })),
@@ -30,7 +30,7 @@ export function encodeFilter({ clientId, deviceId, ipAddress, origin }: SearchFi
   });
 }
 
-/** True if a session has what is asked for. */
+/** True if the session matches every non-empty field of the filter. */
 export function matchesFilter({ clientId, device, origin }: Session, asked: SearchFilter): boolean {
   return [
     [asked.clientId, clientId],

@@ -7,15 +7,16 @@ import { floorMillis, millisToDuration, millisToTimestamp, toWireEnd } from "./c
 /*
  * Encodes and decodes sessions.
  *
- * A session is stored as two things: facts, which are an encoded `Session`
- * without anything that a script sets, and a handful of fields that scripts read
- * and set. Protobuf merges a message by concatenation, so a full session is the
- * facts followed by the encoded fields, and a validation never decodes either
- * (validate-reply.ts). Everything else, where it costs nothing, goes through the
- * objects here.
+ * A session is stored in two parts. Its `facts` are an encoded `Session` message with the fields
+ * that the store treats as opaque data. The few fields that scripts read and write are stored
+ * separately. Concatenating protobuf messages merges them, so a validation builds the full session
+ * by appending the encoded script fields to the facts, without decoding (validate-reply.ts). Less
+ * performance-critical code uses the objects in this file.
  */
 
-/** The fields that scripts set, as facts have them: absent. */
+/**
+ * Default values for the fields that scripts set, so that they are omitted from the encoded facts.
+ */
 const NOTHING_SET: Pick<Session, ScriptField> = {
   state: SessionState.UNSPECIFIED,
   createdAt: undefined,
@@ -33,7 +34,7 @@ const STATES = {
   expired: SessionState.EXPIRED,
 } as const;
 
-/** The fields of a session that scripts set. Every other field is a fact. */
+/** The fields of a session that scripts set. All other fields belong to `Facts`. */
 type ScriptField =
   | "state"
   | "createdAt"
@@ -45,15 +46,15 @@ type ScriptField =
   | "ended";
 
 /**
- * The facts of a session. A field that the contract gains is one of them, so the code that makes
- * facts does not compile until it sets the field.
+ * The session data that the store treats as opaque. A field that is added to the `Session` message
+ * becomes part of this type, so code that builds it fails to compile until it sets the field.
  */
 export type Facts = Omit<Session, ScriptField>;
 
-/** Encodes facts: the same facts are always the same bytes. */
+/** Encodes session data deterministically: equal input always gives the same bytes. */
 export function encodeFacts(facts: Facts): Buffer {
   const attributes = sortedAttributes(facts.attributes);
-  // Spreading the two would take longer than encoding them.
+  // Use Object.assign, because an object spread would take longer than the encoding itself.
   const session = Object.assign({}, NOTHING_SET, facts, { attributes });
   return Buffer.from(Session.encode(session).finish());
 }
@@ -77,8 +78,9 @@ export function sessionOf(record: SessionRecord): Session {
 }
 
 /**
- * Returns the facts that a validation may be asked to check. The issuer's instant is compared with
- * `nowMs`, this machine's time, here and once: the time of a store may be ahead of both.
+ * Returns the authentication data that validations check requirements against. The authentication
+ * time is converted to an age here, using this machine's time `nowMs`, because the store's clock
+ * may be ahead of both this machine's and the login service's.
  */
 export function statedFacts(
   { aal, amr, authenticatedAt }: Pick<Facts, "aal" | "amr" | "authenticatedAt">,
@@ -97,7 +99,7 @@ export function sortedAttributes(attributes: ReadonlyMap<string, string>): Map<s
   return new Map([...attributes].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Tells how long and how much a session was used. */
+/** Returns a session's age and its number of recorded touches. */
 export function usageOf({ createdAtMs, end, nowMs, recordedUses }: SessionRecord): SessionUsage {
   const ageMs = Math.max(0, Math.floor((end?.atMs ?? nowMs) - createdAtMs));
   return { age: millisToDuration(ageMs), recordedUses: BigInt(recordedUses) };

@@ -7,22 +7,23 @@ import {
 } from "node:crypto";
 
 /*
- * Encrypts bytes for one session with AES-256-GCM (S-58): nonce, ciphertext, tag.
+ * Encrypts bytes for one session with AES-256-GCM (S-58). The output is the nonce, the ciphertext
+ * and the authentication tag.
  *
- * Random nonces are safe for 2^32 messages under one key, which a busy deployment writes in
- * weeks. So each session has a key of its own: the HMAC-SHA-256, under the configured key, of its
- * associated data.
+ * Random nonces are safe for only 2^32 messages per key, which a busy deployment reaches in weeks.
+ * Each session therefore gets its own key, derived as the HMAC-SHA-256 of its associated data under
+ * the configured key.
  */
 
-/** The keys of a replica. */
+/** The encryption keys of an authority instance. */
 export interface Keyring {
-  /** By id. Each of them decrypts. */
+  /** All keys that can decrypt, by key id. */
   readonly keys: ReadonlyMap<string, KeyObject>;
-  /** The one that encrypts; undefined: attributes are written in plain. */
+  /** The key for encrypting. If undefined, attributes are written as plaintext. */
   readonly writeKey: { readonly id: string; readonly key: KeyObject } | undefined;
 }
 
-/** The keyring where encryption is not configured. */
+/** The keyring that is used if encryption is not configured. */
 export const NO_KEYS: Keyring = { keys: new Map(), writeKey: undefined };
 
 /** The session that a ciphertext is bound to. */
@@ -35,7 +36,7 @@ const ALGORITHM = "aes-256-gcm";
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 
-/** Encrypts bytes so that they open for this session alone. */
+/** Encrypts bytes so that they can be decrypted only for the same tenant and session id. */
 export function encrypt(key: KeyObject, owner: Owner, plain: Uint8Array): Buffer {
   const { sessionKey, associated } = bind(key, owner);
   const nonce = randomBytes(NONCE_BYTES);
@@ -43,7 +44,10 @@ export function encrypt(key: KeyObject, owner: Owner, plain: Uint8Array): Buffer
   return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
 }
 
-/** Decrypts; undefined where the key or the session is another one, or a byte was changed. */
+/**
+ * Decrypts bytes. Returns undefined if the key or the session is wrong, or the ciphertext was
+ * modified.
+ */
 export function decrypt(key: KeyObject, owner: Owner, sealed: Buffer): Buffer | undefined {
   const { sessionKey, associated } = bind(key, owner);
   const nonce = sealed.subarray(0, NONCE_BYTES);
@@ -59,7 +63,7 @@ export function decrypt(key: KeyObject, owner: Owner, sealed: Buffer): Buffer | 
 }
 
 function bind(key: KeyObject, { tenantId, sessionId }: Owner) {
-  // Neither id has a control character.
+  // The newline is an unambiguous separator, because neither id can contain a control character.
   const associated = Buffer.from(`coatcheck attributes 1\n${tenantId}\n${sessionId}`);
   return { associated, sessionKey: createHmac("sha256", key).update(associated).digest() };
 }

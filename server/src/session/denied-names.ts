@@ -1,11 +1,12 @@
 /*
- * Keeps secrets out of attributes by their names. An attribute is told to every service that
- * validates the session, and stands in its cache: no place for a password or a card number (S-13).
+ * Rejects attribute names that suggest a secret. Attributes are sent to every service that
+ * validates the session and are cached there, so they must not hold passwords or card numbers
+ * (S-13).
  */
 
 /**
- * The names that are denied where the configuration lists none. No token is among them: a service
- * that talks to others on behalf of a user keeps theirs here.
+ * The attribute names that are denied by default. Names of tokens are allowed, because a service
+ * that calls others on a user's behalf may store that user's tokens in the session.
  */
 export const DENIED_NAMES: readonly string[] = [
   "password",
@@ -23,9 +24,15 @@ export const DENIED_NAMES: readonly string[] = [
   "private key",
 ];
 
-/** Words that turn a name into a statement about a secret, as in `user_has_password`. */
+/**
+ * Words that make an attribute a flag about a secret instead of the secret itself, as in
+ * `user_has_password`.
+ */
 const PREDICATES = "ha(?:s|ve|d)|is|was|must|should|needs?|requires?|uses|with(?:out)?|via|since";
-/** Words that do so only at the start: `use_password` is a flag, `single_use_password` is not. */
+/**
+ * Words that have the same effect only at the start of a name: `use_password` is a flag, but
+ * `single_use_password` is a secret.
+ */
 const COMMANDS =
   "can|force|use|show|hide|ask|prompt|skip|allow|enable|no|remember|forgot|change|update|reset";
 const STATEMENT = new RegExp(
@@ -34,22 +41,25 @@ const STATEMENT = new RegExp(
 
 /** The names that no new attribute may have. */
 export interface DeniedNames {
-  /** By their letters, as `lettersOf` reads them. */
+  /** The denied names, keyed by their normalized form from `lettersOf`. */
   readonly names: ReadonlyMap<string, string>;
   /** True if a name that only mentions one of them, such as `has_password`, is allowed. */
   readonly allowsMentions: boolean;
 }
 
-/** Prepares a configured list, which has no exceptions, or else the default list. */
+/**
+ * Prepares the configured list, or the default list if there is none. Only the default list allows
+ * mentions such as `has_password`.
+ */
 export function denyNames(configured?: readonly string[]): DeniedNames {
   const names = new Map((configured ?? DENIED_NAMES).map((name) => [lettersOf(name), name]));
   return { names, allowsMentions: configured === undefined };
 }
 
 /**
- * Finds the denied name that the name of an attribute ends with. Only letters are compared, and
- * without their case and accents, so `Card-Number`, `payment/cardNumber2` and `CARD_NUMBER` are one
- * name. `password_changed_at` ends with another one, and is no secret.
+ * Returns the denied name that an attribute name ends with, if any. Only letters are compared,
+ * ignoring case and accents, so `Card-Number`, `payment/cardNumber2` and `CARD_NUMBER` all match.
+ * `password_changed_at` does not match, because it ends with other words.
  */
 export function findDeniedName(attribute: string, denied: DeniedNames): string | undefined {
   const letters = lettersOf(attribute);
@@ -61,14 +71,17 @@ export function findDeniedName(attribute: string, denied: DeniedNames): string |
   return undefined;
 }
 
-/** True if an attribute that ends with the letters of a denied name does not name that secret. */
+/**
+ * True if an attribute name ends with a denied name but does not denote that secret, as in
+ * `has_password`.
+ */
 function isMention(attribute: string, denied: string): boolean {
   const words = wordsOf(attribute.split("/").at(-1) ?? "");
   const { length } = lettersOf(denied);
   let [taken, count] = ["", 0];
   for (; taken.length < length && words.length > 0; count += 1) taken = (words.pop() ?? "") + taken;
   const glued = taken.slice(0, Math.max(0, taken.length - length));
-  // The letters meet by chance across words, as `ssn` does in `address_n`.
+  // The match is a coincidence across a word boundary, like `ssn` in `address_n`.
   if (glued !== "" && count > denied.split(" ").length) return true;
   return STATEMENT.test([...words, glued].join(" "));
 }
@@ -79,7 +92,9 @@ function wordsOf(name: string): string[] {
   return parts.map(lettersOf).filter((word) => word !== "");
 }
 
-/** The letters of a name, as names are compared. */
+/**
+ * Normalizes a name for comparison, keeping only its letters, in lower case and without accents.
+ */
 export function lettersOf(name: string): string {
   return name.normalize("NFKD").toLowerCase().replaceAll(/\P{L}/gu, "");
 }

@@ -2,41 +2,49 @@ import type { InitiatingEntity, RevocationReason, RotationTrigger } from "./outc
 import type { Revision } from "./revision.js";
 
 /*
- * Describes one event of the revocation log. Both stores write and read it, watch/
- * follows it, and the RPC layer puts it on the wire.
+ * Defines the events of the revocation log. Both stores write and read them, watch/ distributes
+ * them, and the RPC layer converts them to protobuf.
  */
 
 /**
- * The target of an event. For everything but one session the event is a
- * cutoff: it ends what was issued before its revision.
+ * The sessions that an event applies to. A revocation of anything but a single session is a cutoff,
+ * which revokes the matching sessions that were issued before it.
  */
 export type EventTarget =
   | { readonly kind: "session"; readonly sessionId: string }
   | { readonly kind: "subject"; readonly subject: string; readonly except: readonly string[] }
   | {
       readonly kind: "tenant";
-      /** Empty: every client. */
+      /** An empty string matches every client id. */
       readonly clientId: string;
-      /** Only sessions created before this instant of the store's clock. */
+      /**
+       * If set, the event applies only to sessions created before this time on the store's clock.
+       */
       readonly createdBeforeMs: number | undefined;
     }
   | { readonly kind: "all" };
 
-/** One event as the log keeps it. */
+/** One event in the revocation log. */
 export interface RevocationEvent {
   readonly revision: Revision;
-  /** Identifies the event over changes of the log's history. */
+  /**
+   * Identifies the event. Unlike the revision, it stays the same if the event is replayed after a
+   * failover.
+   */
   readonly eventId: string;
   readonly kind: "revoked" | "changed";
-  /** The reason of a rotation, in the `changed` event of one. */
+  /** The trigger of the rotation, if this is the `changed` event of a rotation. */
   readonly trigger: RotationTrigger | undefined;
   readonly target: EventTarget;
-  /** Of a `revoked` event on more than one session: what was issued before it has ended. */
+  /** For a cutoff by revision, the matching sessions issued before this revision are revoked. */
   readonly cutoff: Revision | undefined;
-  /** Empty where it concerns every tenant: for `all`, and for a session of which nobody knows it. */
+  /**
+   * Empty if the event applies to every tenant: for the target `all`, or for a session whose tenant
+   * is unknown.
+   */
   readonly tenantId: string;
   readonly reason: RevocationReason;
   readonly initiatingEntity: InitiatingEntity;
-  /** Information only; no decision rests on it. */
+  /** The time of the event. Ordering and cutoffs never depend on it. */
   readonly atMs: number;
 }

@@ -2,22 +2,22 @@ import { hashParts, keyDigest, PARTITION_COUNT } from "./partition.js";
 import { encodeSecret } from "./token.js";
 
 /*
- * Derives all that stands for the id which a session had in another store. That id is a bearer
- * secret. Each value is a hash under a label of its own, so none of those that are stored leads to
- * the secret of the first token. And as the hashed bytes begin with a length, none is the digest
- * of a token: the old id never validates.
+ * Derives the values that represent an imported session's id from its previous store. That id is a
+ * bearer secret. Each value is hashed with its own label, so no stored value reveals the secret of
+ * the session's first token. The hash input begins with a length prefix, so no value can equal a
+ * token digest, and the old id never validates as a token.
  */
 
-/** An old id within its tenant. */
+/** A session id from the previous store, with its tenant. */
 export interface ForeignId {
   readonly tenantId: string;
   readonly foreignId: string;
 }
 
-/** The content of an import mapping that buys nothing. */
+/** The value of an import mapping that cannot be exchanged for a session. */
 export const VOID = "";
 
-/** The place of the mapping that leads from an old id alone to its session. */
+/** Returns the partition and key of the mapping from an old id to its imported session. */
 export function exchangeMapping({ tenantId, foreignId }: ForeignId): {
   partition: number;
   ticket: string;
@@ -28,17 +28,22 @@ export function exchangeMapping({ tenantId, foreignId }: ForeignId): {
   };
 }
 
-/** The mapping that is written with the session, in its partition, so that it is created once. */
+/**
+ * Returns the key of the mapping that is written together with the session, in the same partition,
+ * to prevent a duplicate import.
+ */
 export function creationMappingKey({ tenantId, foreignId }: ForeignId, subject: string): string {
   return keyDigest("creation", tenantId, foreignId, subject);
 }
 
-/** The digest that an imported session has in place of its token's, lower-case hex. */
+/**
+ * Returns the digest that an imported session stores instead of a token digest, in lower-case hex.
+ */
 export function foreignDigest({ tenantId, foreignId }: ForeignId): string {
   return hashParts("token", tenantId, foreignId).toString("hex");
 }
 
-/** The key from which the first token is derived. It is never stored. */
+/** Returns the key from which the session's first token is derived. It is never stored. */
 export function foreignSecret({ tenantId, foreignId }: ForeignId): string {
   return encodeSecret(hashParts("secret", tenantId, foreignId));
 }

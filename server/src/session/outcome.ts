@@ -1,9 +1,9 @@
 /*
- * Names the outcomes of a session's life: answers to a token, ends, rotations. Both
- * stores use the names, the RPC layer and the metrics too.
+ * Defines validation outcomes, revocation reasons and rotation triggers. The stores, the RPC layer
+ * and the metrics share these names.
  */
 
-/** The answer to "may this token be used?". Meanings: `ValidationOutcome` in the contract. */
+/** The result of validating a token. The protobuf enum `ValidationOutcome` documents each value. */
 export type ValidationOutcome =
   | "valid"
   | "malformed"
@@ -16,7 +16,7 @@ export type ValidationOutcome =
   | "insufficient-aal"
   | "authentication-too-old";
 
-/** The reason of a revocation. `unspecified`: none was given. */
+/** The reason for a revocation. It is `unspecified` if the caller gave none. */
 export type RevocationReason =
   | "unspecified"
   | "user-logout"
@@ -29,14 +29,21 @@ export type RevocationReason =
   | "client-disconnect"
   | "replaced";
 
-/** The entity that ended a session, in CAEP's words. */
+/**
+ * The kind of actor that ended a session, as defined by OpenID CAEP (Continuous Access Evaluation
+ * Profile).
+ */
 export type InitiatingEntity = "unspecified" | "admin" | "user" | "policy" | "system";
 
-/** The reason of a rotation. All but `periodic` are fixation defence. */
+/**
+ * The reason for a token rotation. All triggers except `periodic` defend against session fixation.
+ */
 export type RotationTrigger =
   "periodic" | "login" | "reauthentication" | "privilege-change" | "credential-change";
 
-/** The end of a session. For an expiry, reason and entity are `unspecified`. */
+/**
+ * When and why a session ended. For an expiry, `reason` and `initiatingEntity` are `unspecified`.
+ */
 export interface SessionEnd {
   readonly reason: RevocationReason;
   readonly atMs: number;

@@ -1,11 +1,13 @@
 import { hash } from "node:crypto";
 
 /*
- * Assigns sessions to partitions, and makes the digests that stand for names in keys.
- * Both stores, watch/ and the RPC layer use them.
+ * Assigns sessions to partitions, and computes the digests that replace names in storage keys. Both
+ * stores, watch/ and the RPC layer use these functions.
  */
 
-/** The number of partitions, for good: a session id carries its own. */
+/**
+ * The number of partitions. It can never change, because every session id encodes its partition.
+ */
 export const PARTITION_COUNT = 16;
 
 /**
@@ -13,7 +15,7 @@ export const PARTITION_COUNT = 16;
  * whatever the parts contain (INC-05: an ambiguous cache key).
  */
 export function hashParts(...parts: readonly (string | Buffer)[]): Buffer {
-  // One call on one buffer: a Hash object costs more than the hashing.
+  // Hash one buffer in a single call, because creating a Hash object costs more than the hashing.
   const size = parts.reduce((sum, part) => sum + 4 + Buffer.byteLength(part), 0);
   const bytes = Buffer.allocUnsafe(size);
   let at = 0;
@@ -21,14 +23,15 @@ export function hashParts(...parts: readonly (string | Buffer)[]): Buffer {
     const length = typeof part === "string" ? bytes.write(part, at + 4) : part.copy(bytes, at + 4);
     at = bytes.writeUInt32BE(length, at) + length;
   }
-  // By way of text, so that the digest lies in Node's pool and needs no allocation of its own.
+  // Get the digest as a string, so that Buffer.from can use Node's buffer pool instead of a new
+  // allocation.
   const digest = hash("sha256", bytes, "binary");
-  // The pool is shared, and a part may be a secret.
+  // Wipe the input, because it lives in the shared buffer pool and may contain a secret.
   bytes.fill(0);
   return Buffer.from(digest, "binary");
 }
 
-/** The digest that stands for `parts` in a key: 16 bytes as base64url. */
+/** Returns the digest that represents `parts` in a storage key: 16 bytes, encoded as base64url. */
 export function keyDigest(...parts: readonly (string | Buffer)[]): string {
   return hashParts(...parts)
     .subarray(0, 16)
@@ -40,18 +43,20 @@ export function subjectPartition(tenantId: string, subject: string): number {
   return (hashParts(tenantId, subject)[0] ?? 0) & (PARTITION_COUNT - 1);
 }
 
-/** The partition that a session id names. The id has been parsed before. */
+/**
+ * Returns the partition that is encoded in a session id. The id must already have been validated.
+ */
 export function partitionOf(sessionId: string): number {
   return Number.parseInt(sessionId.slice(0, 2), 16);
 }
 
 /**
- * The number of a tenant's sessions that one partition takes, for a cap on all of them.
+ * Returns each partition's share of a tenant's session limit.
  *
- * A partition knows nothing of the others, so each takes a sixteenth, rounded up.
- * Subjects are spread by their hash: a tenant of many subjects gets within a few
- * percent of its cap before the first refusal, one of a few subjects less. The
- * bound that always holds is the cap rounded up to the next multiple of sixteen.
+ * Partitions are independent, so each allows a sixteenth of the limit, rounded up. Subjects are
+ * spread by hash. A tenant with many subjects gets within a few percent of its limit before the
+ * first rejection, while one with few subjects is rejected earlier. The total never exceeds the
+ * limit rounded up to a multiple of sixteen.
  */
 export function partitionShare(tenantSessionsMax: number): number {
   return Math.ceil(tenantSessionsMax / PARTITION_COUNT);

@@ -1,9 +1,9 @@
 /*
- * Lists the rules that a session is created under. The configuration reads them, the
- * RPC layer picks a policy for each call, and both stores keep it in the record.
+ * Defines session policies. They are read from the configuration, the RPC layer picks one for each
+ * new session, and the store saves its values in the session record.
  */
 
-/** The answers to a creation at the subject's session limit. */
+/** The possible actions when a new session would exceed a session limit. */
 export const LIMIT_ACTIONS = [
   "deny",
   "evict-oldest",
@@ -14,71 +14,101 @@ export const LIMIT_ACTIONS = [
 /** One of `LIMIT_ACTIONS`. */
 export type LimitAction = (typeof LIMIT_ACTIONS)[number];
 
-/** The degrees of strictness in comparing a field of the device at validation. */
+/**
+ * The ways to handle a device field that differs at validation: ignore it, warn, or reject the
+ * token.
+ */
 export const BINDING_MODES = ["off", "warn", "enforce"] as const;
 
 /** One of `BINDING_MODES`. */
 export type BindingMode = (typeof BINDING_MODES)[number];
 
-/** The rules a session is created under. Fixed into the record at creation. */
+/** The rules for new sessions. A session keeps the values that applied when it was created. */
 export interface SessionPolicy {
-  /** Longest time between uses, in ms. 0: none; the absolute timeout still holds. */
+  /**
+   * The time without activity after which a session expires, in ms. 0 disables it, but the absolute
+   * timeout still applies.
+   */
   readonly idleTimeoutMs: number;
-  /** Longest life however active, in ms. Always required. */
+  /** The maximum lifetime of a session regardless of activity, in ms. It cannot be disabled. */
   readonly absoluteTimeoutMs: number;
-  /** A use is written at most this often, in ms; never less often than idle/4. */
+  /**
+   * The minimum time between two writes of a session's last activity, in ms. A quarter of the idle
+   * timeout is used if that is shorter.
+   */
   readonly touchIntervalMs: number;
-  /** Life of the previous token after a PERIODIC rotation, in ms. At most 600,000. */
+  /**
+   * How long the previous token stays valid after a periodic rotation, in ms. The maximum is
+   * 600,000.
+   */
   readonly rotationGraceMs: number;
-  /** Live sessions of one subject, 1 to 500. 0: no limit. */
+  /** The maximum number of live sessions per subject, from 1 to 500, or 0 for no limit. */
   readonly maxSessionsPerSubject: number;
   readonly limitAction: LimitAction;
   /**
-   * Live sessions of one subject on one device, to 10. 0: no limit. Only where the subject has a
-   * limit, which bounds how many are searched for the device.
+   * The maximum number of a subject's live sessions on one device, up to 10, or 0 for no limit. It
+   * requires `maxSessionsPerSubject`, which bounds the search for the device's sessions.
    */
   readonly maxSessionsPerDevice: number;
   readonly deviceLimitAction: LimitAction;
-  /** Time in which an idle-expired session can be recovered, in ms. 0: recovery is not allowed. */
+  /** How long a session can be recovered after its idle timeout, in ms. 0 disables recovery. */
   readonly recoveryWindowMs: number;
-  /** Time for which the record of an ended session explains itself, in ms. */
+  /**
+   * How long the record of an ended session is retained, so that validations can report why it
+   * ended, in ms.
+   */
   readonly retentionMs: number;
-  /** Earlier versions of the attributes that are kept, to 10. Read anew at each update. */
+  /**
+   * The number of earlier attribute versions to retain, up to 10. Each update uses the policy's
+   * current value.
+   */
   readonly historyVersions: number;
   readonly binding: {
     readonly ipAddress: BindingMode;
     readonly userAgent: BindingMode;
     readonly deviceId: BindingMode;
-    /** The leading bits of an IPv4 address that are compared, to 32. @default 0: all */
+    /**
+     * The number of leading bits of an IPv4 address to compare, up to 32. 0 compares the whole
+     * address. @default 0
+     */
     readonly ipPrefixV4?: number | undefined;
-    /** The leading bits of an IPv6 address that are compared, to 128. @default 0: all */
+    /**
+     * The number of leading bits of an IPv6 address to compare, up to 128. 0 compares the whole
+     * address. @default 0
+     */
     readonly ipPrefixV6?: number | undefined;
   };
-  /** The least assurance level that a session is created with, 0 to 3. */
+  /**
+   * The minimum authenticator assurance level (AAL) that is required to create a session, from 0 to
+   * 3.
+   */
   readonly minAal: number;
-  /** The greatest age of the authentication that a session is created on, in ms. 0: any, or none. */
+  /**
+   * The maximum time between the user's authentication and the creation of a session, in ms. With
+   * 0, any age is accepted, and the authentication time may be omitted.
+   */
   readonly maxAuthAgeMs: number;
   /**
-   * The policy of the session that follows an anonymous one at login, where the login names none.
-   * Empty: this one.
+   * The name of the policy for the session that replaces an anonymous session at login, unless the
+   * login names one. If empty, this policy is used.
    */
   readonly loginPolicy: string;
 }
 
-/** The rules of one tenant beyond those of all. A tenant without rules is not limited. */
+/** Additional restrictions for one tenant. A tenant without rules has none. */
 export interface TenantRules {
-  /** The policies it may create under; undefined: every one. */
+  /** The policies that the tenant may use for new sessions, or undefined for all. */
   readonly policies: ReadonlySet<string> | undefined;
-  /** Live sessions, approximately; undefined: no cap. */
+  /** The approximate limit on the tenant's live sessions, or undefined for no limit. */
   readonly maxLiveSessions: number | undefined;
 }
 
 const MINUTE_MS = 60_000;
 
-/** The name of the policy that is used where a request names none. */
+/** The name of the policy that is used if a request names none. */
 export const DEFAULT_POLICY_NAME = "default";
 
-/** The policy where none is configured. Recovery is off until a policy turns it on. */
+/** The policy that applies if none is configured. It does not allow recovery. */
 export const DEFAULT_POLICY: SessionPolicy = {
   idleTimeoutMs: 30 * MINUTE_MS,
   absoluteTimeoutMs: 12 * 60 * MINUTE_MS,

@@ -1,14 +1,14 @@
 /*
- * Orders the places of the revocation log. Both stores, watch/ and the RPC layer
- * compare revisions here; in Redis `lua/lib/base.lua` compares them.
+ * Compares positions in the revocation log, for both stores, watch/ and the RPC layer.
+ * `lua/lib/base.lua` implements the same order in Redis.
  */
 
 /**
- * A place in the revocation log of one partition: first by generation, then by
- * sequence. Revisions of two partitions are not comparable.
+ * A position in the revocation log of one partition. Revisions are ordered by generation and then
+ * by sequence. Revisions from different partitions cannot be compared.
  *
- * Both numbers stay below 2^53: a generation is unix microseconds (2^53 is
- * reached in the year 2255), and untrusted input is bounded before it gets here.
+ * Both numbers stay below 2^53. A generation is a Unix time in microseconds, which reaches 2^53 in
+ * the year 2255, and larger values in requests are rejected.
  */
 export interface Revision {
   readonly partition: number;
@@ -16,7 +16,10 @@ export interface Revision {
   readonly sequence: number;
 }
 
-/** Negative where `a` is before `b`, zero where they are the same, else positive. */
+/**
+ * Returns a negative number if `a` is before `b`, zero if they are equal, and a positive number
+ * otherwise.
+ */
 export function compareRevisions(a: Revision, b: Revision): number {
   return a.generation === b.generation ? a.sequence - b.sequence : a.generation - b.generation;
 }

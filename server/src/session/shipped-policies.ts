@@ -5,9 +5,9 @@ const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
 /**
- * The policies that every authority has, by name. The configuration may change each of them, key
- * by key. `test/contract/cases/shipped-policies.ts` holds them to the timeouts that NIST SP 800-63B
- * gives to each assurance level.
+ * The built-in policies, by name. The configuration can override their individual settings.
+ * `test/contract/cases/shipped-policies.ts` checks their timeouts against those that NIST SP
+ * 800-63B specifies for each assurance level.
  */
 export const SHIPPED_POLICIES: ReadonlyMap<string, SessionPolicy> = new Map([
   [DEFAULT_POLICY_NAME, DEFAULT_POLICY],
@@ -15,7 +15,8 @@ export const SHIPPED_POLICIES: ReadonlyMap<string, SessionPolicy> = new Map([
     "anonymous",
     {
       ...DEFAULT_POLICY,
-      // Anybody can have one, and no limit of a subject counts them.
+      // The timeouts are short because anyone can create an anonymous session, and no per-subject
+      // limit applies.
       idleTimeoutMs: 15 * MINUTE_MS,
       absoluteTimeoutMs: 4 * HOUR_MS,
       loginPolicy: DEFAULT_POLICY_NAME,
@@ -32,7 +33,8 @@ export const SHIPPED_POLICIES: ReadonlyMap<string, SessionPolicy> = new Map([
         ipAddress: "enforce",
         userAgent: "off",
         deviceId: "enforce",
-        // The network of a customer, not the address: providers give out new ones every day.
+        // Compare the customer's network instead of the exact address, which providers may change
+        // daily.
         ipPrefixV4: 24,
         ipPrefixV6: 64,
       },

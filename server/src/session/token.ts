@@ -5,22 +5,21 @@ import { randomBase62 } from "../base/random.js";
 import { PARTITION_COUNT } from "./partition.js";
 
 /*
- * Makes and reads tokens. Only the RPC layer does; the stores see digests alone.
+ * Creates and parses tokens. Only the RPC layer handles tokens; the stores see only their digests.
  *
- * A token is `cc1_` + session id (24) + secret (43) + checksum (6): 77 ASCII
- * characters, fixed width.
+ * A token is `cc1_` + session id (24) + secret (43) + checksum (6), which is always 77 ASCII
+ * characters.
  *
- * The session id is public and says where the session lives, so any replica
- * routes a token without a lookup. The secret is 32 bytes in base62 and is never
- * decoded again: comparing, hashing and deriving all work on its characters. The
- * checksum (CRC-32/ISO-HDLC of everything before it) lets garbage be refused
- * before any I/O and lets secret scanners find leaked tokens (S-03).
+ * The session id is public and encodes the partition, so any authority instance can route a token
+ * without a lookup. The secret is 32 bytes in base62. It is never decoded: comparison, hashing and
+ * derivation all use its characters. The checksum (CRC-32/ISO-HDLC of everything before it) lets
+ * the authority reject malformed tokens before any I/O, and lets secret scanners recognize leaked
+ * tokens (S-03).
  *
- * Only SHA-256 of the whole token is ever stored. A successor must therefore
- * never be keyed by the whole token: HMAC replaces a key above 64 bytes by its
- * SHA-256, which is exactly the stored digest, and a dump of the store would
- * yield live tokens. It is keyed by the 43 secret characters instead, which the
- * store has never seen.
+ * Only the SHA-256 of the whole token is stored. A rotation must therefore never use the whole
+ * token as the HMAC key for the next one. HMAC replaces a key longer than 64 bytes with its
+ * SHA-256, which is exactly the stored digest, so a dump of the store would yield valid tokens. The
+ * key is the 43-character secret instead, which the store never sees.
  */
 
 const TOKEN_PREFIX = "cc1_";
@@ -28,36 +27,42 @@ const RECOVERY_PREFIX = "ccr1_";
 const SESSION_ID_CHARS = 24;
 const SECRET_CHARS = 43;
 const CHECKSUM_CHARS = 6;
-// `\w` is one look into a table, while ranges are branches that random characters mispredict.
+// `\w` is a single table lookup, whereas character ranges compile to branches, which random input
+// makes the CPU mispredict.
 const BODY = /^[0-9a-f]{2}\w{71}$/;
 const SESSION_ID = /^[0-9a-f]{2}[0-9A-Za-z]{22}$/;
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 // Dividing a bigint is slow, so each division yields five digits.
 const FIVE_DIGITS = 62n ** 5n;
 
-/** The parts of a well-formed token. Only its digest tells if it is one of ours. */
+/**
+ * The parts of a well-formed token. Only the stored digest can show whether the token is genuine.
+ */
 export interface ParsedToken {
   readonly sessionId: string;
   readonly partition: number;
-  /** 43 characters. */
+  /** The token's secret, which has 43 base62 characters. */
   readonly secret: string;
 }
 
-/** The key and the nonce of a token's secret, so that a repeat gets the same one. */
+/**
+ * The inputs from which a token's secret is derived, so that an idempotent retry gets the same
+ * token.
+ */
 interface SecretSource {
   readonly key: string | Buffer;
   readonly nonce: Buffer;
 }
 
 /**
- * Reads a session token; undefined where shape, partition or checksum is wrong. A recovery
- * token is none.
+ * Parses a session token. Returns undefined if its format, partition or checksum is wrong, or if it
+ * is a recovery token.
  */
 export function parseToken(text: string): ParsedToken | undefined {
   return parse(TOKEN_PREFIX, text);
 }
 
-/** Reads a recovery token in the same way. A session token is none. */
+/** Parses a recovery token. Returns undefined if it is malformed or is a session token. */
 export function parseRecoveryToken(text: string): ParsedToken | undefined {
   return parse(RECOVERY_PREFIX, text);
 }
@@ -78,12 +83,12 @@ function parse(prefix: string, text: string): ParsedToken | undefined {
   return { sessionId, partition, secret: text.slice(checksumAt - SECRET_CHARS, checksumAt) };
 }
 
-/** The session token of a session id and a secret of 43 characters. */
+/** Builds a session token from a session id and a 43-character secret. */
 export function formatToken(sessionId: string, secret: string): string {
   return format(TOKEN_PREFIX, sessionId, secret);
 }
 
-/** The recovery token of a session id and a secret of 43 characters. */
+/** Builds a recovery token from a session id and a 43-character secret. */
 export function formatRecoveryToken(sessionId: string, secret: string): string {
   return format(RECOVERY_PREFIX, sessionId, secret);
 }
@@ -98,7 +103,9 @@ export function mintSessionId(partition: number): string {
   return partition.toString(16).padStart(2, "0") + randomBase62(SESSION_ID_CHARS - 2);
 }
 
-/** The partition a session id names; undefined where the text is not a session id. */
+/**
+ * Returns the partition that a session id encodes, or undefined if the string is not a session id.
+ */
 export function parseSessionId(text: string): number | undefined {
   return SESSION_ID.test(text) ? parsePartition(text) : undefined;
 }
@@ -113,7 +120,7 @@ export function deriveSecret(source: SecretSource): string {
   return encodeSecret(createHmac("sha256", source.key).update(source.nonce).digest());
 }
 
-/** The secret of the recovery token that goes with it: HMAC-SHA256(key, nonce ‖ "r"). */
+/** Derives the secret of the matching recovery token as HMAC-SHA256(key, nonce ‖ "r"). */
 export function deriveRecoverySecret(source: SecretSource): string {
   const mac = createHmac("sha256", source.key).update(source.nonce).update("r");
   return encodeSecret(mac.digest());
@@ -143,7 +150,7 @@ function checksum(body: string): string {
 }
 
 function base62(value: number, width: number): string {
-  // Plain numbers: this runs for every token that is looked at, and 32 bits fit.
+  // This runs for every parsed token, so it avoids bigint. A 32-bit value fits in a number.
   let text = "";
   for (let rest = value; rest > 0; rest = Math.floor(rest / 62)) {
     text = ALPHABET.charAt(rest % 62) + text;

@@ -5,12 +5,12 @@ import {
   UnsupportedSchemaError,
 } from "./store-error.js";
 
-/** The errors that say, or may say, that nothing was applied. */
+/** The errors that can tell a caller that nothing was applied. */
 const REFUSALS = [StoreUnavailableError, StoreFullError, StoreBehindError, UnsupportedSchemaError];
 
 /**
- * Takes a step of a call that has had an effect already. No failure of it may say that
- * nothing was applied (R5).
+ * Awaits a later step of a call that has already changed something. A store error is converted to
+ * "outcome unknown", because it must not claim that nothing was applied (R5).
  */
 export async function afterFirstEffect<Answer>(step: Promise<Answer>): Promise<Answer> {
   try {

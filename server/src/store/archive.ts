@@ -1,30 +1,33 @@
 import type { SessionRecord } from "./commands/session-record.js";
 
 /**
- * The time for which ended sessions are kept for an archive that nobody writes out, in ms. After a
- * week it was given up, and its memory is free again.
+ * How long ended sessions stay queued if no exporter writes the archive, in ms. After a week, the
+ * archive is considered abandoned and its memory is freed.
  */
 export const ARCHIVE_WAIT_MS_MAX = 7 * 24 * 3_600_000;
 
-/** A step of an export of the archive: tells what was written out, and asks for more. */
+/** One step of an archive export, which confirms the previous batch and requests the next. */
 export interface ArchiveStep {
   readonly partition: number;
-  /** The name of who asks, without a blank. */
+  /** The exporter's name, which must not contain a space. */
   readonly exporter: string;
-  /** The time for which nobody else is handed sessions of the partition, in ms. */
+  /** How long this exporter has exclusive access to the partition's queue, in ms. */
   readonly claimMs: number;
-  /** The most sessions of a batch, 1 to 1,000. */
+  /** The maximum number of sessions in a batch, from 1 to 1,000. */
   readonly limit: number;
-  /** The most sessions that may wait in the partition; one more is missed. */
+  /** The maximum length of the partition's queue. Further sessions are counted as missed. */
   readonly waitingMax: number;
-  /** The batch that was written out; undefined: none since the last step. */
+  /** The batch that has been written since the last step, if any. */
   readonly written: ArchiveBatch | undefined;
 }
 
-/** Ended sessions to be written out. */
+/** A batch of ended sessions for the exporter to write. */
 export interface ArchiveBatch {
-  /** Each as it was when it ended. */
+  /** The sessions as they were when they ended. */
   readonly records: readonly SessionRecord[];
-  /** Sessions that are in no batch and never will be: there was no room, or no record. */
+  /**
+   * The number of sessions that cannot be archived, because the queue was full or their record was
+   * gone.
+   */
   readonly missed: number;
 }

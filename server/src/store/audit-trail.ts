@@ -2,96 +2,99 @@ import type { InitiatingEntity, RevocationReason } from "../session/outcome.js";
 import type { Revision } from "../session/revision.js";
 import type { AuditOrigin } from "./commands/audit-origin.js";
 
-/** The number of entries kept in one stream of one partition, unless a store is told otherwise. */
+/** The default number of entries to retain per stream and partition. */
 export const AUDIT_LENGTH = 20_000;
 
-/** The longest time that an entry is kept, in ms: 30 days. */
+/** The default retention of an audit entry, in ms (30 days). */
 export const AUDIT_RETENTION_MS = 30 * 24 * 3_600_000;
 
-/** The most refused calls that one append takes. */
+/** The maximum number of denied calls that one append writes. */
 export const DENIED_BATCH_MAX = 64;
 
-/** The most entries that one read returns, whatever it asks for. */
+/** The maximum number of entries that one read returns, regardless of the requested limit. */
 export const AUDIT_READ_MAX = 1_000;
 
-/** The most entries that one read looks at, for which Redis takes about a millisecond. */
+/** The maximum number of entries that one read scans, which takes Redis about a millisecond. */
 export const AUDIT_SCAN_MAX = 500;
 
-/** One of the streams of a partition. They are apart so that refusals and expiries push out no changes. */
+/**
+ * One of a partition's audit streams. They are separate so that denied calls and expiries cannot
+ * evict the entries for changes.
+ */
 export type AuditStream = (typeof AUDIT_STREAMS)[number];
 
-/** The streams, in the order in which what happened in one instant is listed. */
+/** The audit streams, in the order in which entries with the same timestamp are listed. */
 export const AUDIT_STREAMS = ["audit", "denied", "expired"] as const;
 
 /**
- * A place in a stream: an instant, and the order of the entries in it. That is below
- * `ORDERS_PER_MS`, except for entries that the first release left in Redis.
+ * A position in an audit stream: a timestamp, and the entry's order within that millisecond. The
+ * order is below `ORDERS_PER_MS`, except for entries that the first release left in Redis.
  */
 export interface AuditOffset {
   readonly atMs: number;
   readonly order: number;
 }
 
-/** The places there are in one instant. An entry more has the next instant. */
+/** The number of offsets per millisecond. Further entries move on to the next millisecond. */
 export const ORDERS_PER_MS = 1_024;
 
-/** Returns a place as one number, which is greater for what came later. */
+/** Encodes an offset as one number, which is higher for later entries. */
 export function encodeOffset({ atMs, order }: AuditOffset): number {
   return atMs * ORDERS_PER_MS + order;
 }
 
-/** Returns the place of a number. */
+/** Decodes an offset that `encodeOffset` produced. */
 export function decodeOffset(number: number): AuditOffset {
   return { atMs: Math.floor(number / ORDERS_PER_MS), order: number % ORDERS_PER_MS };
 }
 
-/** An entry: one change that a call made, one call that was refused, or one expiry. */
+/** An audit entry, which records one change, one denied call or one expiry. */
 export interface AuditEntry extends AuditOrigin {
   readonly place: AuditOffset;
   readonly eventId: string;
-  /** Empty where it concerns no single tenant. */
+  /** Empty if the entry does not concern a single tenant. */
   readonly tenantId: string;
-  /** Empty where the session is anonymous, or was created by a version without an audit trail. */
+  /** Empty if the session is anonymous, or was created by a version without an audit trail. */
   readonly subject: string;
   readonly sessionId: string;
   readonly reason: RevocationReason;
   readonly initiatingEntity: InitiatingEntity;
   readonly reasonAdmin: string;
-  /** The head of the partition's log after it; undefined for a refusal. */
+  /** The head of the partition's log after the change, or undefined for a denied call. */
   readonly revision: Revision | undefined;
-  /** The gRPC code of the answer. */
+  /** The gRPC status code of the response. */
   readonly statusCode: number;
 }
 
-/** A call that was refused because of its caller. */
+/** A call that was denied because of its caller's identity or permissions. */
 export interface DeniedCall extends AuditOrigin {
   readonly eventId: string;
-  /** The tenant that the call named; empty where it named none. */
+  /** The tenant in the request, or an empty string if it named none. */
   readonly tenantId: string;
   readonly sessionId: string;
-  /** The reason in a word: `CALLER_NOT_ALLOWED`. */
+  /** The reason code, such as `CALLER_NOT_ALLOWED`. */
   readonly reasonAdmin: string;
   readonly statusCode: number;
 }
 
-/** The owner of entries that are asked for. Empty: any. */
+/** Selects entries by tenant, subject and session id. An empty string matches any value. */
 export interface AuditFilter {
   readonly tenantId: string;
   readonly subject: string;
   readonly sessionId: string;
 }
 
-/** A read of entries before a place, newest first. */
+/** A request for the entries before an offset, newest first. */
 export interface AuditQuery {
   readonly partition: number;
   readonly stream: AuditStream;
-  /** Undefined: from the newest. The place itself is left out. */
+  /** Only entries before this offset are read. If undefined, reading starts at the newest entry. */
   readonly before: AuditOffset | undefined;
-  /** 1 to `AUDIT_READ_MAX`. */
+  /** The maximum number of entries to return, from 1 to `AUDIT_READ_MAX`. */
   readonly limit: number;
-  /** The most entries to look at, whether they match or not. @default AUDIT_LOOK_MAX */
+  /** The maximum number of entries to scan, whether they match or not. @default AUDIT_SCAN_MAX */
   readonly look?: number;
-  /** The first instant that is asked for, in ms. @default 0 */
+  /** The earliest timestamp to include, in ms. @default 0 */
   readonly sinceMs?: number;
   /** @default every entry */
   readonly filter?: AuditFilter;
@@ -101,60 +104,63 @@ export interface AuditQuery {
 export interface AuditPage {
   /** Newest first. */
   readonly entries: readonly AuditEntry[];
-  /** The place down to which was looked; undefined: there is nothing below. */
+  /** The offset at which the scan stopped, or undefined if there are no older entries. */
   readonly through: AuditOffset | undefined;
-  /** The number of entries looked at. */
+  /** The number of entries that were scanned. */
   readonly looked: number;
 }
 
-/** A step of an export: tells what was written out, and asks for more. */
+/** One step of an export, which confirms the previous batch and requests the next. */
 export interface ExportStep {
   readonly partition: number;
   readonly stream: AuditStream;
-  /** The name of who asks, without a blank. */
+  /** The exporter's name, which must not contain a space. */
   readonly exporter: string;
-  /** The time for which nobody else is handed entries of the stream, in ms. */
+  /** How long this exporter has exclusive access to the stream, in ms. */
   readonly claimMs: number;
-  /** The most entries, 1 to `AUDIT_READ_MAX`. */
+  /** The maximum number of entries in the batch, from 1 to `AUDIT_READ_MAX`. */
   readonly limit: number;
-  /** The mark of the batch that was written out; undefined: none since the last step. */
+  /** The mark of the batch that has been written since the last step, if any. */
   readonly written: ExportMark | undefined;
 }
 
-/** The end of a batch, to be handed back once all of it is written out. */
+/** Marks the end of a batch. The exporter passes it back once it has written the whole batch. */
 interface ExportMark {
-  /** The place of its newest entry; undefined where it has none. */
+  /** The offset of the batch's newest entry, or undefined if the batch is empty. */
   readonly place: AuditOffset | undefined;
-  /** The entries that were missed since the data began. */
+  /** The total number of entries that were deleted before they were exported. */
   readonly missed: number;
 }
 
-/** Entries to be written out. */
+/** A batch of audit entries for the exporter to write. */
 export interface ExportBatch {
   /** Oldest first. */
   readonly entries: readonly AuditEntry[];
-  /** Entries that are in no batch and never will be: they went before somebody asked. */
+  /** The number of entries that were deleted before they could be exported. */
   readonly missed: number;
   readonly mark: ExportMark;
 }
 
 /**
- * The audit trail. Each operation writes its entry in the step that makes the change;
- * a repeat that changes nothing leaves none. So does the step that writes an expiry. Nothing
- * else is in it: no use, no deletion of a record.
+ * The audit trail. Each operation writes its entry in the same atomic step as its change, and so
+ * does the step that records an expiry. An idempotent retry that changes nothing writes no entry.
+ * Session activity and the deletion of records are not audited.
  *
- * Bounded in length and time, each partition and stream for itself. A full one takes the
- * oldest entry of the caller who has most and, of that caller's, of the tenant that has most:
- * a flood pushes out its own entries, and those of nobody who has less.
+ * Each stream of each partition is limited in length and age. When a stream is full, the store
+ * picks the caller with the most entries, then that caller's tenant with the most, and evicts its
+ * oldest entry. A flood therefore evicts its own entries, not those of quieter callers.
  */
 export interface AuditTrail {
-  /** Appends refused calls, at most `DENIED_BATCH_MAX`. Rejects as the store does. */
+  /**
+   * Appends at most `DENIED_BATCH_MAX` denied calls. Rejects with an error from `store-error.ts`.
+   */
   appendDenied(partition: number, calls: readonly DeniedCall[]): Promise<void>;
   /** Reads at most `limit` entries that match, newest first. */
   read(query: AuditQuery): Promise<AuditPage>;
   /**
-   * Hands out the oldest entries that were not written out yet. Each is handed out until somebody
-   * has written it, so at least once. Undefined where there is none, or another exporter has it.
+   * Returns the oldest entries that have not been exported. Each is returned until an exporter
+   * confirms it, which gives at-least-once delivery. Returns undefined if there are none, or if
+   * another exporter has claimed the stream.
    */
   export(step: ExportStep): Promise<ExportBatch | undefined>;
 }

@@ -4,20 +4,21 @@ import type { CreateResult, CreateStep } from "./commands/create-session.js";
 import { StoreUnavailableError } from "./store-error.js";
 
 /**
- * The most steps of one creation. They end 10,000 sessions, which takes longer than a caller
- * waits; its repeat goes on from there.
+ * The maximum number of steps in one creation. They can evict 10,000 sessions, which takes longer
+ * than a caller waits. A retry continues from there.
  */
 const CREATE_STEPS_MAX = 1000;
 
 /**
- * Creates a session in steps, so that no step is long however many sessions the subject has.
+ * Creates a session in several short steps, so that a subject with many sessions cannot block the
+ * store.
  *
- * Once a step has ended sessions, nothing may say that the call was not applied, not even the
- * answer that the subject or its tenant may have no more: the outcome is unknown, and a repeat
- * with the same request finishes it, or is told that answer as its own (R5).
+ * Once a step has evicted sessions, the call must not report that nothing was applied, not even
+ * through a "limit reached" result. It reports an unknown outcome instead. A retry with the same
+ * request id then either finishes the creation or gets that result (R5).
  *
- * @param work one step, told the progress of the one before.
- * @param isAwaited false once nobody waits for the session: no further step is taken.
+ * @param work runs one step, given the progress of the previous one.
+ * @param isAwaited returns false once the caller has gone, which prevents further steps.
  */
 export async function createInSteps<Progress>(
   work: (progress: Progress | undefined) => Promise<CreateStep<Progress>>,

@@ -1,14 +1,14 @@
 import { bindTraces } from "../tracing/active-traces.js";
 
 /**
- * The most sessions that one script reads. It takes Redis about 2 ms for sessions of 8 KiB, and
- * every other call waits for it.
+ * The maximum number of sessions that one script reads. With 8 KiB sessions, this blocks Redis for
+ * about 2 ms.
  */
 export const STEP_SESSIONS = 32;
 
 /**
- * Works on many sessions a few at a time, so that the calls of others get in between. Returns
- * the results in order. The steps before one that fails are done.
+ * Processes items in small batches, so that other calls can run in between, and returns the results
+ * in order. If a batch fails, the earlier batches stay applied.
  */
 export async function inSteps<Item, Result>(
   items: readonly Item[],

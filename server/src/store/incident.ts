@@ -1,41 +1,53 @@
 import type { AuditOrigin } from "./commands/audit-origin.js";
 
-/** The mode of a deployment that is tightened for a time. */
+/** Temporary restrictions that an operator sets for the whole deployment during an incident. */
 export interface IncidentMode {
-  /** The staleness bound that is granted, in ms; undefined: as configured. */
+  /**
+   * The staleness bound to grant during the incident, in ms, or undefined to keep the configured
+   * one.
+   */
   readonly maxStalenessMs: number | undefined;
-  /** True if caches may keep nothing, and may not use what they have. */
+  /** True if clients must neither cache sessions nor use sessions that they have already cached. */
   readonly stopCaching: boolean;
   /** True if no session may be created. */
   readonly stopCreating: boolean;
-  /** Milliseconds until it ends by itself. */
+  /** The time until the incident mode ends automatically, in ms. */
   readonly leftMs: number;
 }
 
-/** A mode to set in one partition. Replicas find it with their pulls. */
+/**
+ * A command to set the incident mode in one partition. Authority instances learn of it when they
+ * next read the log.
+ */
 export interface SetIncidentCommand extends Omit<IncidentMode, "leftMs"> {
   readonly partition: number;
-  /** 0 ends the mode. */
+  /** The duration of the mode, in ms. 0 ends the current mode. */
   readonly lastsMs: number;
   /**
-   * The rank of the call. Of two calls at a time the higher one holds in every partition;
-   * a call whose rank a partition has already is not set there. See `leads`.
+   * Orders concurrent calls, so that the one with the higher rank wins in every partition. A
+   * partition ignores a call whose rank it has already reached. See `leads`.
    */
   readonly rank: number;
-  /** True if this partition ranks the call: above all it has seen, and at least at `rank`. */
+  /**
+   * True if this partition assigns the call's rank, which is then at least `rank` and above every
+   * rank that it has seen.
+   */
   readonly leads: boolean;
   readonly eventId: string;
-  /** Given for one partition only, so that the trail has a change of the deployment once. */
+  /** Set for only one partition, so that the audit trail records the change once. */
   readonly audit: AuditOrigin | undefined;
-  /** The words that the audit trail has for it. */
+  /** The description of the change for the audit trail. */
   readonly reasonAdmin: string;
 }
 
-/** The mode of the partition after the call: this call's, or that of a higher rank. */
+/**
+ * The partition's incident mode after the call. It comes from this call, or from one with a higher
+ * rank.
+ */
 export interface SetIncidentResult {
-  /** By the store's clock; undefined where no mode is running. */
+  /** The time on the store's clock at which the mode ends, or undefined if none is active. */
   readonly endsAtMs: number | undefined;
   readonly rank: number;
-  /** The largest staleness bound ever granted, in ms. */
+  /** The largest staleness bound that any instance has granted to caches, in ms. */
   readonly leaseMaxMs: number;
 }

@@ -1,8 +1,8 @@
-/** The listeners that are told which partition probably has new events. */
+/** The listeners to notify when a partition probably has new events. */
 export class NotificationListeners {
   readonly #listeners = new Set<(partition: number) => void>();
 
-  /** True if nobody listens. */
+  /** True if there are no listeners. */
   get isEmpty(): boolean {
     return this.#listeners.size === 0;
   }
@@ -19,7 +19,7 @@ export class NotificationListeners {
     };
   }
 
-  /** Tells every listener. */
+  /** Calls every listener with the partition. */
   notify(partition: number): void {
     for (const listener of this.#listeners) {
       listener(partition);

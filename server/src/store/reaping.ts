@@ -1,12 +1,15 @@
 import type { SessionStore } from "./session-store.js";
 
-/** The number of sessions that one step of the reaper looks at: a few milliseconds of Redis. */
+/** The number of sessions that one reaper step checks, which takes Redis a few milliseconds. */
 const REAP_BATCH = 25;
 
-/** The most steps of one round in one partition. The other sessions wait for the next round. */
+/**
+ * The maximum number of steps per round and partition. Any remaining sessions wait for the next
+ * round.
+ */
 const REAP_BATCHES_MAX = 40;
 
-/** Makes one round of the reaper in a partition. Returns true if more may be due. */
+/** Runs one reaper round in a partition. Returns true if more sessions may be due. */
 export async function reapRound(
   store: Pick<SessionStore, "reap">,
   partition: number,

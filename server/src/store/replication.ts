@@ -1,8 +1,8 @@
 /**
- * The result of waiting for the replicas of a store.
+ * The result of waiting for a write to reach the Redis replicas.
  *
- * - `replicated`: every one that is online has it.
- * - `pending`: some have not said so yet, or nobody knows.
- * - `alone`: the store has none, and had none of late that may take over.
+ * - `replicated`: every online Redis replica has the write.
+ * - `pending`: some have not acknowledged it yet, or their state is unknown.
+ * - `alone`: the store has no replicas, and recently had none that could be promoted.
  */
 export type Replication = "replicated" | "pending" | "alone";

@@ -3,54 +3,58 @@ import type { Revision } from "../session/revision.js";
 import type { IncidentMode } from "./incident.js";
 
 /**
- * The verdict on a position: can the events after it be read without a gap?
+ * States whether a reader can resume from its position without missing events.
  *
- * - `continue`: yes.
- * - `too-old`: the log has been trimmed after the position.
- * - `history-forked`: the position lies on a history that was lost.
- * - `behind`: the position is ahead of this log; nothing can be said.
+ * - `continue`: it can.
+ * - `too-old`: events after the position have been trimmed from the log.
+ * - `history-forked`: the position is in a part of the log that was lost, for example in a
+ *   failover.
+ * - `behind`: this log has not reached the position, so no verdict is possible yet.
  *
- * docs/protocol/log.md has the table of verdicts.
+ * docs/protocol/log.md has the full table of verdicts.
  */
 export type ResumeVerdict = "continue" | "too-old" | "history-forked" | "behind";
 
-/** The most events that one pull returns, whatever it asks for. */
+/** The maximum number of events that one pull returns, regardless of the requested limit. */
 export const PULL_MAX = 1_000;
 
-/** The result of a pull. */
+/** The result of a pull, which is one read of a partition's revocation log. */
 export interface PullResult {
-  /** The head, read in the same step as the events. */
+  /** The newest revision of the log, read atomically with the events. */
   readonly head: Revision;
   readonly verdict: ResumeVerdict;
-  /** The events after the position, oldest first; empty unless `continue`. */
+  /**
+   * The events after the requested position, oldest first. It is empty unless the verdict is
+   * `continue`.
+   */
   readonly events: readonly RevocationEvent[];
   /**
-   * The last position that `events` reach: the head, or the last event where there are as many as
-   * the limit. The head unless `continue`.
+   * The revision up to which `events` is complete. It is the last event's revision if the limit was
+   * reached, and otherwise the head.
    */
   readonly through: Revision;
-  /** The incident mode of the partition, where one is running. */
+  /** The partition's incident mode, if one is active. */
   readonly incident?: IncidentMode | undefined;
 }
 
 /** The ordered, durable list of events of each partition. */
 export interface RevocationLog {
   /**
-   * Reads the log; there is no other way to. Notices a change of Redis history and
-   * opens a new generation in the same step.
+   * Reads the events after a position. If Redis may have lost writes, the same step starts a new
+   * generation.
    *
-   * @param from undefined asks for the head alone.
-   * @param limit the most events to return, 1 to `PULL_MAX`.
+   * @param from the position after which to read, or undefined to read only the head.
+   * @param limit the maximum number of events, from 1 to `PULL_MAX`.
    */
   pull(partition: number, from: Revision | undefined, limit: number): Promise<PullResult>;
   /**
-   * Does the same for a position that has left the memory of replicas. Such reads wait with the
-   * calls of others, and no revocation waits for them.
+   * Works like `pull`, for positions that are too old for the instance's in-memory buffer. These
+   * reads share a connection with ordinary calls, so they never delay a revocation.
    */
   pullHistory(partition: number, from: Revision | undefined, limit: number): Promise<PullResult>;
   /**
-   * Calls `listener` when a partition probably has new events, from this replica or
-   * another. A call may be lost without harm. Returns the function that unsubscribes.
+   * Calls `listener` when a partition probably has new events, written by this instance or another.
+   * Notifications may be lost, which only delays the events. Returns a function that unsubscribes.
    */
   onNudge(listener: (partition: number) => void): () => void;
 }

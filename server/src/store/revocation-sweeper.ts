@@ -3,30 +3,37 @@ import { PARTITION_COUNT } from "../session/partition.js";
 import type { SettleResult } from "./commands/settle-sessions.js";
 
 /**
- * The part of the store's time that settling leaves to others: nine tenths, whatever the number
- * of replicas. Each step tells the others for how long they may not take the next.
+ * The sweeper pauses for nine times as long as it worked, which leaves 90 % of the store's time for
+ * other calls. Each step stores its pause in the partition, so this holds for any number of
+ * instances.
  */
 const REST_PER_WORK = 9;
 
-/** The longest pause between two steps of a partition, in ms: below what the script takes for none. */
+/**
+ * The longest pause between two steps in a partition, in ms. It must stay below the length at which
+ * the script ignores a stored pause.
+ */
 const PAUSE_MAX_MS = 5_000;
 
 /** The options of a sweeper. */
 interface SweeperOptions {
   readonly clock: Clock;
-  /** Time between two looks at all partitions, in ms. 0: it never runs. */
+  /** The interval between checks of all partitions, in ms. 0 disables the sweeper. */
   readonly intervalMs: number;
-  /** One step in a partition, which no replica follows by another for `pauseMs`. */
+  /**
+   * Runs one step in a partition, and blocks further steps there for `pauseMs` on all instances.
+   */
   readonly settle: (partition: number, pauseMs: number) => Promise<SettleResult>;
 }
 
 /**
- * Settles in the background what cutoffs ended, in small steps with long pauses. What one
- * replica leaves unfinished another goes on with at its next look.
+ * Marks the sessions that a cutoff covers as revoked in their own records, in small background
+ * steps with long pauses. If one instance leaves a sweep unfinished, another continues it at its
+ * next check.
  */
 export class RevocationSweeper {
   readonly #options: SweeperOptions;
-  /** The partitions that may have something left, by the instant of their next step. */
+  /** The partitions that may have work left, each with the time of its next step. */
   readonly #dueAtMs = new Map<number, number>();
   #stepMs = 1;
   #timer: Timer | undefined;
@@ -40,19 +47,19 @@ export class RevocationSweeper {
     this.#stopped = options.intervalMs === 0;
   }
 
-  /** Begins to look. */
+  /** Starts the periodic checks. */
   start(): void {
     this.#lookAtMs = this.#now() + this.#options.intervalMs;
     this.#schedule();
   }
 
-  /** Looks no more. A step under way is the last. */
+  /** Stops the sweeper. A step that is already running still completes. */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
   }
 
-  /** Looks at a partition at once: a cutoff has been set in it. */
+  /** Schedules a step for a partition as soon as possible, because it has a new cutoff. */
   hurry(partition: number): void {
     this.#dueAtMs.set(partition, this.#now());
     if (!this.#isWorking) {
@@ -64,7 +71,9 @@ export class RevocationSweeper {
     return this.#options.clock.monotonicMs();
   }
 
-  /** Takes the next step once something is due and the rest after the last one is over. */
+  /**
+   * Schedules the next step for when work is due and the pause after the previous step has ended.
+   */
   #schedule(): void {
     this.#timer?.cancel();
     if (this.#stopped) {
@@ -102,7 +111,7 @@ export class RevocationSweeper {
     return first !== undefined && first[1] <= this.#now() ? first[0] : undefined;
   }
 
-  /** Takes one step, and rests after one that did something. */
+  /** Runs one step, and starts a pause if it found work. */
   async #step(partition: number): Promise<void> {
     const startedAtMs = this.#now();
     const pauseMs = REST_PER_WORK * this.#stepMs * this.#dueAtMs.size;
@@ -121,7 +130,7 @@ export class RevocationSweeper {
         this.#restUntilMs = this.#now() + REST_PER_WORK * tookMs;
       }
     } catch {
-      // The store is away. The next look finds what is left.
+      // The store is unavailable. The next periodic check finds the remaining work.
     }
   }
 }

@@ -17,36 +17,37 @@ import type { UpdateCommand, UpdateResult } from "./commands/update-session.js";
 import type { ValidateCommand, ValidateReply } from "./commands/validate-session.js";
 
 /**
- * Durable session state.
+ * The storage interface for sessions.
  *
- * Every method is one atomic step in one partition, but those about many sessions, which
- * take some: a reader sees all of a step's effects or none of them. An unknown, expired or revoked session is an
- * answer. A promise rejects only with an error of `store-error.ts`; with
- * `StoreUnavailableError.applied === "unknown"` the effect may or may not have
- * happened, and a repeat with the same `request` settles it.
+ * Each method is one atomic step in one partition, so a reader sees all of its effects or none.
+ * Methods that handle many sessions take several such steps. An unknown, expired or revoked session
+ * is a normal result, and a promise rejects only with an error from `store-error.ts`. If
+ * `StoreUnavailableError.applied` is `"unknown"`, the change may or may not have happened, and a
+ * retry with the same `request` is safe and returns the outcome.
  *
- * Time is the store's own and never goes back. `live(s)` = exists, not ended,
- * issued at or after every cutoff that covers it, and before both deadlines.
- * Every mutation requires it, except that `revoke` takes any unrevoked record.
+ * The store has its own time, which never moves backwards. A session is *live* if it exists, has
+ * not ended, is not covered by a cutoff, and has reached neither deadline. Mutations require a live
+ * session, except that `revoke` accepts any unrevoked record and `rewrite` any record.
  *
- * `commands/` has the arguments and results of each operation, and
- * `test/contract/` states this contract as tests; every implementation runs them.
+ * `commands/` defines the arguments and results of each operation. `test/contract/` tests this
+ * contract against every implementation.
  */
 export interface SessionStore {
   /**
-   * Creates a session; prunes and applies the subject's limit in the same step. Where many
-   * sessions have to go, steps before it end them; none follows once `isAwaited` is false.
+   * Creates a session. The same step removes ended sessions from the subject's index and enforces
+   * its session limit. If many sessions must be evicted, that takes extra steps first, which stop
+   * once `isAwaited` returns false.
    */
   create(command: CreateCommand, isAwaited?: () => boolean): Promise<CreateResult>;
   /**
-   * Answers one token and, for a VALID one in touch mode, records the use. Calls in one turn of the
-   * event loop may share a step; each is answered as if it were alone.
+   * Validates one token, and records activity if it is valid and `touch` is set. Calls in the same
+   * event loop turn may be batched, which does not affect their results.
    */
   validate(command: ValidateCommand): Promise<ValidateReply>;
   /**
-   * Records uses of sessions of one partition; outcomes in order. Where tenants are
-   * given, here or in a use, a session of another one is not found. It takes as many
-   * steps as it has to, and so does `list`: others wait for neither.
+   * Records activity for sessions of one partition, and returns their outcomes in order. If
+   * `tenantIds` or a touch names a tenant, a session of another tenant is reported as not found.
+   * Like `list`, it works in several short steps, so that it does not block other calls.
    */
   touch(
     partition: number,
@@ -54,8 +55,8 @@ export interface SessionStore {
     tenantIds?: readonly string[],
   ): Promise<readonly ValidationOutcome[]>;
   /**
-   * Reads the record, live or ended; undefined where there is none, or it does not meet the
-   * precondition. Writes nothing.
+   * Reads a live or ended session without changing it. Returns undefined if it does not exist or
+   * does not meet the precondition.
    */
   read(
     sessionId: string,
@@ -65,41 +66,47 @@ export interface SessionStore {
   /** True if the partition has an unexpired `RequestRecord` with this key. Writes nothing. */
   hasRequest(partition: number, key: string): Promise<boolean>;
   /**
-   * Returns what an import mapping holds after the command: a session id, the empty text where it
-   * is void, undefined where there is no mapping. It holds what it was given first, for as long as
-   * it is kept.
+   * Reads, creates or extends an import mapping. Returns its session id, an empty string if it is
+   * void, or undefined if it does not exist. A mapping's value never changes until it expires.
    */
   keepTicket(command: ImportMappingCommand): Promise<string | undefined>;
   /** Reads one page of a subject's live sessions, oldest first. */
   list(query: ListQuery): Promise<ListPage>;
   /**
-   * Takes a step of a search through all sessions of a partition. One that matches from the first
-   * step to the last is found, and where the store's history changes meanwhile more than once.
+   * Runs one step of a search through all sessions of a partition. A session that matches
+   * throughout the search is always found. After a failover or restore, it may be returned more
+   * than once.
    */
   find(query: FindQuery): Promise<FindStep>;
-  /** Replaces the facts of a live session under a version check. */
+  /** Replaces the data of a live session, if its version is the expected one. */
   update(command: UpdateCommand): Promise<UpdateResult>;
-  /** Replaces the bytes of facts and history, of an ended session too, and nothing else. */
+  /**
+   * Replaces only the stored bytes of a session's data and earlier versions, even if the session
+   * has ended.
+   */
   rewrite(command: RewriteCommand): Promise<RewriteResult>;
-  /** Installs a successor token, or hands out the one that was installed. */
+  /** Replaces a session's token, or returns the result of the rotation that already replaced it. */
   rotate(command: RotateCommand): Promise<RotateResult>;
-  /** Ends a live session because `successorId` took over, once. */
+  /**
+   * Ends a live session because the session `successorId` replaces it. A session can be replaced
+   * only once.
+   */
   replace(command: ReplaceCommand): Promise<ReplaceResult>;
-  /** Ends one session. */
+  /** Revokes one session. */
   revoke(command: RevokeCommand): Promise<RevokeResult>;
-  /** Ends many sessions of one partition by a cutoff, in O(1). */
+  /** Revokes a group of sessions in one partition with a cutoff, in constant time. */
   revokeScope(command: RevokeScopeCommand): Promise<RevokeScopeResult>;
-  /** Ends one bounded batch of a subject's sessions on one device. */
+  /** Revokes one bounded batch of a subject's sessions on one device. */
   revokeDevice(command: RevokeDeviceCommand): Promise<RevokeDeviceResult>;
   /**
-   * Takes a step in writing the ends of sessions that a cutoff ended, which makes them count no
-   * more. No caller takes the next step of the partition for `pauseMs`; a creation at the cap of
-   * its tenant does.
+   * Runs one step of the sweep that marks the sessions covered by a cutoff as revoked, so that they
+   * no longer count as live. The partition then skips further steps for `pauseMs`, except those run
+   * by a creation at its tenant's session limit.
    */
   settle(partition: number, pauseMs: number): Promise<SettleResult>;
   /**
-   * Deletes records whose retention is over, and entries of the audit trail, at most `limit` of
-   * each; returns how many it looked at of what was more.
+   * Deletes session records and audit entries whose retention has ended, at most `limit` of each.
+   * Returns the larger of the two numbers that it processed.
    */
   reap(partition: number, limit: number): Promise<number>;
 }

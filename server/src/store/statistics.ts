@@ -1,13 +1,15 @@
 /*
- * The counts that a store keeps of each day (UTC), in each partition, for all tenants together and
- * for each. Both stores keep them under these names:
+ * Each partition keeps daily (UTC) counters, both in total and per tenant. Both stores use these
+ * names:
  *
- *   created, rejected   sessions that were made, and that a limit of sessions refused
- *   ended:<cause>       by the reason of a revocation, the outcome of an expiry, or `unknown`
- *   lasted              the durations of those that ended, in whole seconds, added up
- *   lasted:<bucket>     their number in each bucket of `AGE_BOUNDS_SECONDS`
- *   from:<hour>         the sessions without an end before the first change of an hour
- *   peak:<hour>         the most of them in it. An hour without a change has neither
+ *   created, rejected   sessions that were created, and that a session limit rejected
+ *   ended:<cause>       ended sessions, by revocation reason, expiry outcome or `unknown`
+ *   lasted              the total lifetime of the ended sessions, in whole seconds
+ *   lasted:<bucket>     the number of ended sessions in each bucket of `AGE_BOUNDS_SECONDS`
+ *   from:<hour>         the sessions not marked as ended before the hour's first change
+ *   peak:<hour>         the highest number of such sessions during the hour
+ *
+ * An hour without any change has neither `from` nor `peak`.
  */
 
 /** The length of a day, in ms. */
@@ -20,49 +22,52 @@ export const HOUR_MS = 3_600_000;
 export const STATISTICS_DAYS_MAX = 31;
 
 /**
- * The tenants that have statistics of their own, in one partition on one day. An issuer of every
- * tenant can make up any number; the others count in the total alone.
+ * The maximum number of tenants with their own statistics per partition and day. A caller with
+ * access to all tenants can invent any number, so further tenants count only in the total.
  */
 export const STATISTICS_TENANTS_MAX = 1_000;
 
-/** The upper bounds of the buckets of durations, from a minute to a week. One more has the rest. */
+/**
+ * The upper bounds of the lifetime histogram's buckets, from a minute to a week. A final bucket
+ * holds longer lifetimes.
+ */
 export const AGE_BOUNDS_SECONDS: readonly number[] = [
   60, 300, 900, 1_800, 3_600, 14_400, 43_200, 86_400, 604_800,
 ];
 
-/** The names of the counts of these buckets. */
+/** The counter names of the lifetime histogram's buckets. */
 export const LASTED_BUCKETS = [...AGE_BOUNDS_SECONDS, Infinity].map((_, at) => `lasted:${at}`);
 
-/** Counts by their names. One that is missing is 0. */
+/** Counters by name. A missing counter is 0. */
 export type Counts = ReadonlyMap<string, number>;
 
-/** A read of the days from one on, up to today. */
+/** A request for the statistics of consecutive days, starting at `firstDay`. */
 export interface StatisticsQuery {
   readonly partition: number;
-  /** Empty: all tenants together. */
+  /** The tenant, or an empty string for the total of all tenants. */
   readonly tenantId: string;
-  /** In days since the Unix epoch. */
+  /** The first day to read, in days since the Unix epoch. */
   readonly firstDay: number;
-  /** 1 to `STATISTICS_DAYS_MAX`. */
+  /** The number of days to read, from 1 to `STATISTICS_DAYS_MAX`. */
   readonly days: number;
 }
 
-/** One day of one partition. */
+/** The statistics of one partition for one day. */
 interface DayCounts {
   readonly counts: Counts;
-  /** The different subjects that got a session; in Redis an estimate (HyperLogLog). */
+  /** The number of distinct subjects that got a session. In Redis it is a HyperLogLog estimate. */
   readonly subjects: number;
-  /** True if more tenants came than have statistics of their own. */
+  /** True if the day had more tenants than `STATISTICS_TENANTS_MAX`. */
   readonly isCrowded: boolean;
 }
 
-/** Some days of one partition. */
+/** The statistics of one partition for the requested days. */
 export interface PartitionStatistics {
-  /** The sessions without a written end, now. */
+  /** The current number of sessions that are not marked as ended. */
   readonly counted: number;
-  /** The same without those that a cutoff of the whole tenant has ended. */
+  /** `counted` minus the sessions that a tenant-wide cutoff has revoked. */
   readonly active: number;
-  /** The different subjects of all the days. */
+  /** The number of distinct subjects across all requested days. */
   readonly subjects: number;
   /** Oldest first. */
   readonly days: readonly DayCounts[];

@@ -1,7 +1,6 @@
 /**
- * The store could not answer. `applied` says what is known of the effect:
- * `"no"` where the command was never sent or was refused, `"unknown"` where it
- * was sent and no answer came.
+ * The store could not complete a call. `applied` is `"no"` if the command was never sent or was
+ * rejected, and `"unknown"` if it may have taken effect, for example after a timeout.
  */
 export class StoreUnavailableError extends Error {
   override readonly name = "StoreUnavailableError";
@@ -13,12 +12,14 @@ export class StoreUnavailableError extends Error {
   }
 }
 
-/** The store has no room for what the call would add. Nothing was applied. */
+/** The store has no capacity for the data that the call would add. Nothing was applied. */
 export class StoreFullError extends Error {
   override readonly name = "StoreFullError";
 }
 
-/** The store has not seen a revision that the caller has seen. Nothing was applied. */
+/**
+ * The store's log has not reached a revision that the caller has already seen. Nothing was applied.
+ */
 export class StoreBehindError extends Error {
   override readonly name = "StoreBehindError";
 }

@@ -1,85 +1,105 @@
 import type { AuditStream } from "./audit-trail.js";
 import type { Counts } from "./statistics.js";
 
-/** The sessions of a partition whose idleness a measurement looks at: a fraction of a millisecond. */
+/**
+ * The number of sessions per partition whose idle time is sampled. That takes a fraction of a
+ * millisecond.
+ */
 export const IDLE_SAMPLES_MAX = 32;
 
 /** The size of one partition of a store. */
 export interface PartitionSize {
   readonly partition: number;
   /**
-   * Sessions without a written end. One that a deadline ended counts until it is reaped, one that
-   * a cutoff ended until it is settled.
+   * The number of sessions that are not yet marked as ended. It includes expired sessions until the
+   * reaper reaches them, and those covered by a cutoff until the sweeper does.
    */
   readonly liveSessions: number;
-  /** Sessions with a record, live or ended. */
+  /** The number of stored session records, whether live or ended. */
   readonly keptSessions: number;
-  /** Sessions whose expiry was written since the data began. */
+  /** The total number of sessions that have been marked as expired in this partition. */
   readonly expiredSessions: number;
-  /** Events the log still has. */
+  /** The number of events that the revocation log currently retains. */
   readonly logEvents: number;
   /**
-   * The ms by which the partition's time is ahead of the store's clock. More than 0: that
-   * clock was set back, and the replicas carry the time on.
+   * How far the partition's time is ahead of the store's clock, in ms. A positive value means that
+   * the clock was set back, and that the authority instances are keeping time instead.
    */
   readonly aheadMs: number;
-  /** The most live sessions at once, since the data began. */
+  /** The highest number of simultaneously live sessions that the partition has had. */
   readonly peakSessions: number;
-  /** Records that the reaper deleted since the data began. */
+  /** The total number of records that the reaper has deleted. */
   readonly reapedSessions: number;
-  /** The time for which the session that is due first has waited for the reaper, in ms. */
+  /** How long the most overdue session has been waiting for the reaper, in ms. */
   readonly reaperLagMs: number;
-  /** The durations of sessions since the data began, under the names of `statistics.ts`. */
+  /**
+   * A histogram of the lifetimes of all ended sessions, with the counter names from
+   * `statistics.ts`.
+   */
   readonly lasted: Counts;
-  /** The ms since the last use, of a sample of the live sessions. */
+  /** The time since the last activity for a sample of the live sessions, in ms. */
   readonly idleSamplesMs: readonly number[];
-  /** Ended sessions that wait to be written to the archive. */
+  /** The number of ended sessions that are waiting to be written to the archive. */
   readonly archiveWaiting: number;
-  /** The bytes of the Redis that has the partition; a limit of 0 is none. */
+  /**
+   * The memory use and limit of the Redis node that holds the partition. A limit of 0 means no
+   * limit.
+   */
   readonly memory: { readonly usedBytes: number; readonly limitBytes: number } | undefined;
   /** The streams of the audit trail. */
   readonly audit: readonly AuditSize[];
 }
 
-/** The size of one stream of the audit trail, and what became of older entries. */
+/** The size of one stream of the audit trail, and how many of its entries were dropped. */
 export interface AuditSize {
   readonly stream: AuditStream;
   readonly entries: number;
-  /** The age of the oldest entry, in ms; 0 where there is none. */
+  /** The age of the oldest entry in ms, or 0 if the stream is empty. */
   readonly oldestAgeMs: number;
-  /** Entries that made room for others before their retention was over, since the data began. */
+  /** The total number of entries that were evicted for newer ones before their retention ended. */
   readonly displaced: number;
-  /** Entries that went before an export had written them out, since the data began. */
+  /** The total number of entries that were deleted before they were exported. */
   readonly missed: number;
 }
 
-/** The condition of a store, as this replica sees it. */
+/** The health of a store, as this authority instance sees it. */
 export interface StoreCondition {
   readonly isConnected: boolean;
-  /** Partitions that are answered for. */
+  /** The number of partitions whose log has been verified, so that they can serve calls. */
   readonly openPartitions: number;
-  /** The time for which calls have not been served, for each partition, in ms. 0: they are. */
+  /** For each partition, how long it has been unable to serve calls, in ms, or 0 if it can. */
   readonly unservedMs: readonly number[];
-  /** The weight of calls that were sent and not answered: a session that one is about weighs 1. */
+  /**
+   * The total weight of the calls that await a reply. A call weighs 1 per session that it handles.
+   */
   readonly outstanding: number;
-  /** Times a connection broke or changed hands since the start. */
+  /** The number of disconnects and cluster topology changes since startup. */
   readonly breaks: number;
-  /** Events that the store had lost and this replica remembered, since the start. */
+  /** The number of events since startup that the store lost and this instance remembered. */
   readonly eventsLost: number;
-  /** Those of them that had to be replayed: nobody else had yet, and they would end something. */
+  /**
+   * The number of lost events that this instance replayed. It excludes events that were already
+   * replayed or would have had no effect.
+   */
   readonly eventsReasserted: number;
-  /** The doctor's checks for which no session is to be trusted to the store, as seen last. */
+  /**
+   * The names of the doctor's checks that failed in the latest run and make the store unsafe for
+   * sessions.
+   */
   readonly unfitChecks: readonly string[];
 }
 
 /**
  * The result of a command to the store.
  *
- * - `ok`: it was answered.
- * - `refused`: the store said no, and applied nothing.
- * - `unknown`: there was no answer, or one from which the effect is not known.
+ * - `ok`: the command succeeded.
+ * - `refused`: the store rejected it and applied nothing.
+ * - `unknown`: there was no reply, or the reply does not show whether it was applied.
  */
 export type CommandResult = "ok" | "refused" | "unknown";
 
-/** Measures the commands of a store. On the hot path: it has to be fast and may not throw. */
+/**
+ * Records the result and latency of a store command. It runs on the hot path, so it must be fast
+ * and must not throw.
+ */
 export type MeterCommand = (name: string, result: CommandResult, durationMs: number) => void;

@@ -14,64 +14,81 @@ export interface Store {
   readonly sessions: SessionStore;
   readonly log: RevocationLog;
   readonly audit: AuditTrail;
-  /** Sets the incident mode of one partition, or ends it. Every pull of it tells the mode. */
+  /**
+   * Sets or ends the incident mode of one partition. Every pull of that partition returns the mode.
+   */
   setIncident(command: SetIncidentCommand): Promise<SetIncidentResult>;
   /**
-   * Hands out the ended sessions that have waited longest, each until somebody has written it out.
-   * From the first call on, the step that ends a session keeps it for this. Undefined where there is
-   * nothing, or another exporter has it.
+   * Returns the oldest ended sessions that are waiting for the archive. Each is returned until an
+   * exporter confirms that it was written. Ended sessions are queued only after the first call of
+   * this method. Returns undefined if none are waiting, or if another exporter has claimed the
+   * partition.
    */
   exportArchive(step: ArchiveStep): Promise<ArchiveBatch | undefined>;
-  /** Reads the counts of some days of one partition. */
+  /** Reads the daily statistics of one partition. */
   readStatistics(query: StatisticsQuery): Promise<PartitionStatistics>;
-  /** Connects. Resolves also where the store is away: calls then fail until it is back. */
+  /**
+   * Connects to the store. It also resolves if the store is unreachable, in which case calls fail
+   * until it is back.
+   */
   start(): Promise<void>;
-  /** Names the data, so that positions of another deployment are refused. */
+  /**
+   * Returns the id of this deployment's data, which is used to reject log positions from another
+   * deployment.
+   */
   deploymentId(): Promise<string>;
-  /** Tells the condition of the store as it is now. */
+  /** Returns the current health of the store. */
   condition(): StoreCondition;
   /**
-   * Tells the least time that an answer to a call took since this was asked last, in ms; 0 where
-   * none came. Revocations do not count. There is one who asks.
+   * Returns the lowest reply latency since the previous call of this method, in ms, or 0 if no
+   * reply arrived. Revocations are excluded. Each call resets the value, so there must be only one
+   * consumer.
    */
   leastWaitMs(): number;
   /**
-   * Tells the store's time as this process knows it, in ms since the Unix epoch: that of the
-   * partition that is least far on. Everything in the store is dated by it.
+   * Returns the store's time as this process knows it, in ms since the Unix epoch. If the
+   * partitions differ, it is the earliest. All stored timestamps use the store's time.
    */
   now(): number;
   /**
-   * Waits until every replica of the store that is online has what was written up to each of the
-   * revisions, at most `withinMs`. Never rejects.
+   * Waits at most `withinMs` until every online Redis replica has all writes up to the given
+   * revisions. It never rejects.
    */
   replicate(revisions: readonly Revision[], withinMs: number): Promise<Replication>;
   /**
-   * Tells for how long a primary of the store may go on answering after another one took its
-   * place, in ms. 0: nobody can take it. Infinity: nothing ends it.
+   * Returns how long a primary may keep responding after a failover has replaced it, in ms. It is 0
+   * if no failover is possible, and Infinity if there is no bound.
    */
   replacedForMs(): number;
-  /** Measures each partition. One that does not answer in time is missing. */
+  /** Returns the size of each partition, omitting those that do not respond in time. */
   measure(): Promise<readonly PartitionSize[]>;
-  /** Ends every connection; calls in flight fail. */
+  /** Closes all connections. Calls in flight fail. */
   close(): Promise<void>;
 }
 
 /** The options of both stores. */
 export interface StoreOptions {
-  /** The staleness bound L in ms; `head.lmax` is raised to it before anything is granted. */
+  /**
+   * The staleness bound L, in ms. The store raises its recorded maximum (`head.lmax`) to this value
+   * before any lease is granted.
+   */
   readonly maxStalenessMs: number;
-  /** Events kept in each partition. */
+  /** The number of events that each partition's revocation log retains. */
   readonly logRetention: number;
-  /** Told of each command to a store outside the process. */
+  /** Called with the result and latency of each Redis command. The memory store does not use it. */
   readonly meter?: MeterCommand;
-  /** Audit entries kept in each stream of each partition; 0: none. @default AUDIT_LENGTH */
+  /**
+   * The number of audit entries to retain per stream and partition. 0 disables the audit trail.
+   * @default AUDIT_LENGTH
+   */
   readonly auditLength?: number;
   /** The time that audit entries are kept, in ms. @default AUDIT_RETENTION_MS */
   readonly auditRetentionMs?: number;
   /**
-   * The time that a store outside the process may take to answer, in ms; then the effect is
-   * unknown, and new calls fail at once until it answers again. Higher hides a slow store
-   * from callers whose own deadline is near, lower turns a pause of it into failures.
+   * The timeout for a reply from Redis, in ms. After a timeout, the call's outcome is unknown, and
+   * new calls fail immediately until the reply arrives. With a higher value, callers may reach
+   * their own deadline without learning that Redis is slow. With a lower value, brief pauses of
+   * Redis cause failures.
    *
    * @default 300
    */

@@ -1,21 +1,20 @@
 /*
- * The time of a partition never goes back (R6), whatever becomes of the machine's clock
- * that it is read from.
+ * Keeps a partition's time from moving backwards (R6), even if the underlying wall clock does.
  *
- * Each replica carries a floor: the latest time that an answer told it, and what its own
- * monotonic clock counted since. Every script takes the floor along and uses the latest
- * of the machine's clock, the stored time and the floor.
+ * Each authority instance maintains a floor: the latest time reported by the store, plus the time
+ * that has since elapsed on the instance's monotonic clock. Every script receives the floor, and
+ * uses the latest of the wall clock, the stored time and the floor.
  *
- * Two rules keep floors from driving time ahead of the world. A time is dated at its
- * receipt and never at the sending of its request: dated earlier, the floor would be
- * ahead by the way there, the next answer would tell that, and each call would add its
- * own. And a thousandth is taken off what was counted: no crystal is off by as much, so
- * a replica whose clock runs fast does not pull the others along.
+ * Two rules keep the floor from pushing time ahead of real time. First, elapsed time is counted
+ * from the arrival of the reply, not from the sending of the request. Otherwise the floor would be
+ * ahead by the request's latency, the next reply would report that time, and the error would
+ * accumulate. Second, elapsed time is reduced by 0.1 %, which exceeds normal clock drift, so an
+ * instance with a fast clock does not pull the others ahead.
  */
 
 const RATE = 1 - 1e-3;
 
-/** The earliest that the time of one partition can be. */
+/** A lower bound on the current time of one partition. */
 export class TimeFloor {
   #reportedMs = -Infinity;
   #receivedAtMs = 0;
@@ -25,7 +24,10 @@ export class TimeFloor {
     return Math.floor(this.#reportedMs + (monotonicMs - this.#receivedAtMs) * RATE);
   }
 
-  /** Takes in a time that was told, at the reading of the monotonic clock when it arrived. */
+  /**
+   * Raises the floor to a time that the store reported. `monotonicMs` is the time at which that
+   * reply arrived.
+   */
   raise(reportedMs: number, monotonicMs: number): void {
     if (reportedMs > this.at(monotonicMs)) {
       this.#reportedMs = reportedMs;

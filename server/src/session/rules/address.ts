@@ -1,27 +1,30 @@
 /*
- * Compares the addresses that requests came from, however they are written: one address has
- * many texts (`::ffff:203.0.113.7` is how a dual-stack socket shows `203.0.113.7`), and a
- * binding that compared texts would log its users out.
+ * Compares IP addresses regardless of their notation. One address can be written in many ways. For
+ * example, a dual-stack socket reports `203.0.113.7` as `::ffff:203.0.113.7`. A binding that
+ * compared strings would log users out.
  *
- * Addresses are kept as their issuer wrote them and read whenever they are compared, on both
- * sides, so that sessions of before are compared in the same way. The memory store runs
- * this. In Redis `lua/lib/address.lua` does, and the SDK has its own in
- * `client/src/validating/address.ts`; `test/contract/rules/address.ts` holds all to the same
- * rows.
+ * Addresses are stored as the login service sent them, and both sides are parsed at each
+ * comparison, so sessions from older releases are treated the same way.
+ *
+ * The memory store uses this code, Redis uses `lua/lib/address.lua`, and the SDK uses
+ * `client/src/validating/address.ts`. `test/contract/rules/address.ts` runs the same cases against
+ * all three.
  */
 
-/** The leading bits of an address that are compared, by family. 0: all. */
+/** The number of leading bits to compare for each address family. 0 compares the whole address. */
 export interface AddressPrefixes {
-  /** 0 to 32. */
+  /** The IPv4 prefix length, from 0 to 32. */
   readonly v4: number;
-  /** 0 to 128. */
+  /** The IPv6 prefix length, from 0 to 128. */
   readonly v6: number;
 }
 
-/** The prefixes that leave nothing out. */
+/** The prefix lengths that compare whole addresses. */
 export const WHOLE_ADDRESS: AddressPrefixes = { v4: 0, v6: 0 };
 
-/** The longest text that is read as an address. Headers bring longer ones, of any length. */
+/**
+ * The longest string that is parsed as an address. Values from HTTP headers can have any length.
+ */
 const ADDRESS_CHARS_MAX = 64;
 
 const IPV4 = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/;
@@ -30,8 +33,8 @@ const ZONED = /^([^%]*)%[\w.~-]+$/;
 const GROUP = /^[\da-fA-F]{1,4}$/;
 
 /**
- * True if two addresses share their first bits: as many as the prefix of their family says.
- * What is no address is compared as text, and is never the same as one.
+ * True if two addresses have the same network prefix, using the prefix length of their family. A
+ * string that is not an IP address matches only an identical string.
  */
 export function isSameAddress(one: string, other: string, prefixes: AddressPrefixes): boolean {
   if (one === other) {
@@ -50,9 +53,9 @@ export function isSameAddress(one: string, other: string, prefixes: AddressPrefi
 }
 
 /**
- * Reads the 16-bit groups of an address: two of IPv4, also where it is mapped into IPv6,
- * eight of IPv6; undefined of what is no address. A zone names an interface of who saw the
- * address and is no part of it.
+ * Parses an address into 16-bit groups: two for IPv4 (including IPv4-mapped IPv6) and eight for
+ * IPv6. Returns undefined if the string is not an address. A zone suffix such as `%eth0` is
+ * ignored, because it only names a local interface.
  */
 function readAddress(text: string): readonly number[] | undefined {
   if (text.length > ADDRESS_CHARS_MAX) {
@@ -70,7 +73,7 @@ function readAddress(text: string): readonly number[] | undefined {
 
 function readIpv4(text: string): readonly number[] | undefined {
   const parts = IPV4.exec(text)?.slice(1);
-  // 010 is eight to some and ten to others.
+  // Reject leading zeros, because some parsers read 010 as octal and others as decimal.
   if (parts === undefined || parts.some((part) => Number(part) > 255 || /^0\d/.test(part))) {
     return undefined;
   }

@@ -3,42 +3,48 @@ import type { BindingMode } from "../policy.js";
 import { type AddressPrefixes, isSameAddress, WHOLE_ADDRESS } from "./address.js";
 
 /*
- * Checks the two things that a request may ask beyond a live session: that the
- * token comes from the device it was given to, and that the subject's
- * authentication was strong and recent enough.
+ * Implements the two optional checks of a validation: that the token comes from the device it was
+ * issued to (binding), and that the authentication was strong and recent enough (requirements).
  *
- * Both are a pure AND. A fact that is not known does not hold, on either side:
- * an enforced field that was not presented is a mismatch even where the session
- * does not know it either, and an authentication without an instant is never
- * recent (S-11). Checks that were combined with OR, or that skipped what was
- * missing, are how other systems let a step-up be bypassed (CVE-2026-42349).
+ * Every condition must hold, and a missing value fails its condition (S-11). An enforced field that
+ * the request omits is a mismatch even if the session lacks it too, and an authentication without a
+ * timestamp is never recent. In other systems, combining conditions with OR or skipping missing
+ * values has allowed step-up authentication to be bypassed (CVE-2026-42349).
  *
- * The memory store runs the functions; both stores and the RPC layer use the types.
- * In Redis `lua/lib/checks.lua` checks, and `test/contract/rules/checks.ts` holds
- * both to the same rows.
+ * The memory store uses these functions, and Redis uses `lua/lib/checks.lua`.
+ * `test/contract/rules/checks.ts` runs the same cases against both. Both stores and the RPC layer
+ * use the types.
  */
 
-/** The facts of a session that requirements are compared with; fixed at creation or rotation. */
+/**
+ * The authentication data that requirements are checked against. It is set at creation or rotation.
+ */
 export interface CheckedFacts {
-  /** 0: not stated. */
+  /** The authenticator assurance level, or 0 if the login service did not state one. */
   readonly aal: number;
   readonly amr: readonly string[];
   readonly authenticatedAtMs: number | undefined;
 }
 
-/** The same facts as a command states them: a store has a time of its own. */
+/**
+ * The authentication data in a command. It has an age instead of a timestamp, because the store has
+ * its own clock.
+ */
 export interface StatedFacts {
-  /** 0: not stated. */
+  /** The authenticator assurance level, or 0 if the login service did not state one. */
   readonly aal: number;
   readonly amr: readonly string[];
   /**
-   * The time since the authentication, in ms, at least 0; undefined: not stated. A rotation that
-   * does not state it leaves it as it was.
+   * The non-negative time since the authentication, in ms, or undefined if it was not stated. A
+   * rotation without it keeps the previous authentication time.
    */
   readonly authenticationAgeMs: number | undefined;
 }
 
-/** Dates stated facts by the store's time; `before` are those that a rotation raises. */
+/**
+ * Converts the authentication age to a timestamp on the store's clock. For a rotation, `before` is
+ * the session's previous authentication data.
+ */
 export function dateFacts(
   { aal, amr, authenticationAgeMs }: StatedFacts,
   nowMs: number,
@@ -58,17 +64,20 @@ export interface BindingPresented {
   readonly deviceId: string;
 }
 
-/** The requirements of a request: a pure AND; a fact that is not known does not hold (S-11). */
+/**
+ * The authentication requirements of a request. All must hold, and a missing value fails its
+ * requirement (S-11).
+ */
 export interface RequestedRequirements {
   readonly minAal: number;
   readonly maxAuthAgeMs: number | undefined;
   readonly requiredAmr: readonly string[];
 }
 
-/** A field of the binding. */
+/** A device field that a binding can compare. */
 export type BindingField = "ip_address" | "user_agent" | "device_id";
 
-/** The session's device as it is known, and the strictness of comparing each field. */
+/** The device stored in the session, and the binding mode of each field. */
 export interface BindingRules {
   readonly device: { readonly id: string; readonly ipAddress: string; readonly userAgent: string };
   readonly modes: {
@@ -76,19 +85,23 @@ export interface BindingRules {
     readonly userAgent: BindingMode;
     readonly deviceId: BindingMode;
   };
-  /** The bits of an address that are compared; undefined: all. */
+  /** The prefix lengths for comparing IP addresses. If undefined, whole addresses are compared. */
   readonly prefixes?: AddressPrefixes | undefined;
 }
 
-/** The outcome of comparing a binding: a refusal, and the fields that only deserve a warning. */
+/**
+ * The result of a binding check: whether an enforced field differs, and which fields in `warn` mode
+ * differ.
+ */
 interface BindingVerdict {
   readonly mismatch: boolean;
   readonly warnings: readonly BindingField[];
 }
 
 /**
- * Compares the device a token was presented from with the session's. A request that
- * presents no binding at all is not compared: its sender then evaluates the facts.
+ * Compares the device that presented a token with the session's device. If the request includes no
+ * binding, the check is skipped, and the caller is responsible for comparing the returned session
+ * itself.
  */
 export function evaluateBinding(
   presented: BindingPresented | undefined,
@@ -114,8 +127,9 @@ export function evaluateBinding(
 }
 
 /**
- * Returns the outcome of requirements that do not hold, undefined where all do. Level
- * and methods come before age, so that a step-up is asked for before a repetition.
+ * Returns the outcome for the first unmet requirement, or undefined if all are met. The level and
+ * methods are checked before the age, so that the user is asked to step up instead of just
+ * repeating the same login.
  */
 export function evaluateRequirements(
   asked: RequestedRequirements | undefined,

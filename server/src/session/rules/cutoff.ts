@@ -2,33 +2,31 @@ import type { SessionEnd } from "../outcome.js";
 import { compareRevisions, type Revision } from "../revision.js";
 
 /*
- * Ends many sessions at once by a single fact instead of one write for each.
+ * A cutoff revokes many sessions with a single write instead of one write per session.
  *
- * A cutoff says "every session issued before this revision has ended". It costs the
- * same for three sessions and for a million, it is one atomic step, and it leaves
- * no window in which a login slips between the listing and the writing. The
- * comparison is strict: a session that is created right after "log out
- * everywhere", in the same millisecond, carries the cutoff's own revision as its
- * head and lives (F-10), which a comparison of clocks cannot tell.
+ * It means "every session in this scope that was issued before this revision is revoked". It costs
+ * the same for three sessions as for a million. It is atomic, so no login can slip in between
+ * listing the sessions and revoking them. The comparison is strict: a session created right after
+ * "log out everywhere" is issued at the cutoff's own revision and stays valid, even within the same
+ * millisecond (F-10). Timestamps could not make that distinction.
  *
- * Only the greatest cutoff of a scope is kept. Putting an older one over a newer
- * one would bring sessions back to life.
+ * Only the strongest cutoff of each scope is stored. Overwriting it with an older one would make
+ * revoked sessions valid again.
  *
- * A cutoff of a subject may exempt one session, by issuing it anew at its own revision.
- * That exempts it from no other cutoff, so those of more than a subject compare with where
- * it was issued first.
+ * A subject's cutoff can exempt one session by reissuing it at the cutoff's revision. That must not
+ * exempt it from wider cutoffs, so those are compared with the session's original revision.
  *
- * The memory store runs this. In Redis `lua/lib/cutoff.lua` does, and
- * `test/contract/rules/cutoff.ts` holds both to the same rows.
+ * The memory store uses this code, and Redis uses `lua/lib/cutoff.lua`.
+ * `test/contract/rules/cutoff.ts` runs the same cases against both.
  */
 
-/** A cutoff in force, with the end that its sessions show. */
+/** An active cutoff, with the time and reason that its sessions report as their end. */
 export interface Cutoff {
-  /** The event that set it. */
+  /** The revision of the event that created the cutoff. */
   readonly revision: Revision;
   /**
-   * Undefined: it covers the sessions issued before `revision`. Otherwise it covers
-   * those created before this instant of the store's clock.
+   * If set, the cutoff covers the sessions created before this time on the store's clock. Otherwise
+   * it covers the sessions issued before `revision`.
    */
   readonly createdBeforeMs: number | undefined;
   /** True for the cutoff of a subject. */
@@ -36,11 +34,14 @@ export interface Cutoff {
   readonly end: SessionEnd;
 }
 
-/** The session's side of the comparison with a cutoff. */
+/** The fields of a session that are compared with a cutoff. */
 export interface IssuedSession {
-  /** The head when it was created, or the revision of the event that exempted it last. */
+  /**
+   * The head of the log at the session's creation, or the revision of the last cutoff that exempted
+   * it.
+   */
   readonly issued: Revision;
-  /** The head when it was created. */
+  /** The head of the log at the session's creation. */
   readonly issuedFirst: Revision;
   readonly createdAtMs: number;
 }
@@ -54,7 +55,7 @@ function isUnder(cutoff: Cutoff, session: IssuedSession): boolean {
   return compareRevisions(issued, cutoff.revision) < 0;
 }
 
-/** The first of some cutoffs that ended the session; undefined where none covers it. */
+/** Returns the earliest cutoff that covers the session, or undefined if none does. */
 export function firstCutoff(
   cutoffs: readonly Cutoff[],
   session: IssuedSession,
@@ -64,7 +65,7 @@ export function firstCutoff(
     .toSorted((a, b) => compareRevisions(a.revision, b.revision))[0];
 }
 
-/** Of two cutoffs of one scope and kind, the one that ends more. */
+/** Given two cutoffs of the same scope and kind, returns the one that covers more sessions. */
 export function strongerCutoff(existing: Cutoff | undefined, added: Cutoff): Cutoff {
   if (existing === undefined) {
     return added;

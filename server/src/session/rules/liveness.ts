@@ -2,43 +2,48 @@ import type { SessionEnd } from "../outcome.js";
 import type { SessionPolicy } from "../policy.js";
 
 /*
- * Finds the deadlines of a session, and the uses that move one of them.
+ * Computes a session's deadlines, and decides when activity is written to extend the idle deadline.
  *
- * The memory store runs this. In Redis `lua/lib/liveness.lua` does, and
- * `test/contract/rules/liveness.ts` holds both to the same rows.
+ * The memory store uses this code, and Redis uses `lua/lib/liveness.lua`.
+ * `test/contract/rules/liveness.ts` runs the same cases against both.
  */
 
-/** The fields of a session that its deadlines follow from. */
+/** The fields of a session that determine its deadlines. */
 export interface Lifetime {
   readonly lastSeenAtMs: number;
-  /** 0: no idle timeout. */
+  /** The idle timeout in ms, or 0 if there is none. */
   readonly idleTimeoutMs: number;
-  /** Fixed at creation; nothing moves it, neither a use nor a rotation (S-07). */
+  /**
+   * The absolute deadline is set at creation. Neither activity nor a rotation extends it (S-07).
+   */
   readonly absoluteDeadlineMs: number;
 }
 
-/** An expiry: its kind, and its instant in `end`. */
+/** The kind of an expiry, with its time in `end.atMs`. */
 interface Expiry {
   readonly outcome: "expired-absolute" | "expired-idle";
   readonly end: SessionEnd;
 }
 
-/** The instant from which the session counts as unused for too long; infinite without a timeout. */
+/**
+ * Returns the time at which the session expires through inactivity, or Infinity if it has no idle
+ * timeout.
+ */
 export function idleDeadlineMs(lifetime: Lifetime): number {
   return lifetime.idleTimeoutMs === 0
     ? Number.POSITIVE_INFINITY
     : lifetime.lastSeenAtMs + lifetime.idleTimeoutMs;
 }
 
-/** The first deadline a session can meet if nothing happens to it. */
+/** Returns the time at which the session expires if there is no further activity. */
 export function nextDeadlineMs(lifetime: Lifetime): number {
   return Math.min(idleDeadlineMs(lifetime), lifetime.absoluteDeadlineMs);
 }
 
 /**
- * Returns the expiry of a session, undefined before both deadlines. At a deadline it
- * has expired. Where both have passed the absolute one is named, because a session that
- * expired by idleness may be recovered and this one may not.
+ * Returns the session's expiry, or undefined if neither deadline has been reached. A session is
+ * already expired exactly at its deadline. If both have passed, the absolute expiry is reported,
+ * because it rules out recovery and an idle expiry does not.
  */
 export function findExpiry(lifetime: Lifetime, nowMs: number): Expiry | undefined {
   if (nowMs >= lifetime.absoluteDeadlineMs) {
@@ -49,9 +54,9 @@ export function findExpiry(lifetime: Lifetime, nowMs: number): Expiry | undefine
 }
 
 /**
- * True if a use at `usedAtMs` is to be written. Uses are written at most once in
- * the touch interval, and at least four times in an idle timeout, so that a
- * session in use may end up to one interval early and never late (S-17).
+ * True if activity at `usedAtMs` should be written. Writes are at least one touch interval apart,
+ * or a quarter of the idle timeout if that is shorter. A session may therefore expire up to one
+ * interval early, but never late (S-17).
  */
 export function isTouchDue(
   lifetime: Lifetime & Pick<SessionPolicy, "touchIntervalMs">,

@@ -1,34 +1,31 @@
 import { compareRevisions, type Revision } from "../revision.js";
 
 /*
- * Decides if a reader that stopped at some position can go on without a gap: the
- * resume table.
+ * Decides whether a reader can resume the revocation log from its position without missing events.
  *
- * A position is a place in one *history*. Redis may restart from an older file or
- * fail over to a replica that had not received the last events; the log then goes
- * on in a new generation from an earlier place, and what the old generation said
- * after that place never happened. A reader at or before the place has missed
- * nothing: it goes on with what is left of the old generation and then the new
- * one. A reader beyond it has applied events that are no longer true and must
- * forget them.
+ * Redis may restart from an older file, or fail over to a replica that lacks the latest events. The
+ * log then forks: a new generation continues from an earlier point, and the old generation's events
+ * after that point are lost. A reader at or before the fork has missed nothing, and reads the rest
+ * of the old generation and then the new one. A reader past the fork has applied events that the
+ * log no longer has, and must reset.
  *
- * Only "behind" is not final: this replica may simply not have caught up.
+ * Only the verdict "behind" is temporary, because this instance may not have caught up yet.
  *
- * The memory store runs this. In Redis `lua/lib/resume.lua` does, and
- * `test/contract/rules/resume.ts` holds both to the same rows.
+ * The memory store uses this code, and Redis uses `lua/lib/resume.lua`.
+ * `test/contract/rules/resume.ts` runs the same cases against both.
  */
 
-/** The end of a generation's surviving history. */
+/** The point at which a generation ended and the next one began. */
 export interface Fork {
   readonly generation: number;
   /** The last sequence of that generation that survived. */
   readonly lastSequence: number;
 }
 
-/** The part of its history that a log still knows. */
+/** The range and the earlier generations that a log still has. */
 export interface LogHistory {
   readonly head: Revision;
-  /** The newest event that was trimmed away, or the place where the log began. */
+  /** The revision of the newest trimmed event, or the start of the log if none was trimmed. */
   readonly trimmedThrough: Revision;
   /** The generations before the head's, oldest first. */
   readonly forks: readonly Fork[];
@@ -55,8 +52,8 @@ export function decideResume(
 }
 
 /**
- * A generation this history knows no fork of is older than all of it, as forks go
- * with the log they belong to, or was opened on a history that is gone.
+ * Classifies a position in a generation that has no recorded fork. It is too old if it precedes all
+ * recorded forks, because old forks are dropped. Otherwise it belongs to a timeline that was lost.
  */
 function judgeUnknown(position: Revision, { forks }: LogHistory): "too-old" | "history-forked" {
   const oldest = forks[0];

@@ -3,20 +3,18 @@ import { isReuse } from "./token-reuse.js";
 import type { RetiredToken, TokenSlots, TokenStanding } from "./token-slots.js";
 
 /*
- * Decides the effect of a rotation, by the token that was presented and by the
- * trigger, and names the session's tokens after it.
+ * Decides what a rotation does, based on the presented token and the trigger, and computes the
+ * session's tokens afterwards.
  *
- * Two needs pull apart. A browser with three tabs rotates three times at once,
- * and must not be logged out: PERIODIC keeps the old token for a grace period and
- * hands every tab the same successor. A login must leave nothing behind that an
- * attacker could have planted or overheard: every other trigger makes a token of
- * its own, whichever valid token was presented, ends all others at once, and
- * never hands a successor to anyone but a repeat of the same request. Mixing the
- * two (a LOGIN that is handed the successor a PERIODIC rotation installed) is
- * session fixation.
+ * There are two conflicting needs. A browser with three tabs may rotate three times at once, and
+ * must not be logged out. So a PERIODIC rotation keeps the old token valid for a grace period, and
+ * gives every tab the same new token. A login, however, must invalidate any token that an attacker
+ * could have planted or observed. So every other trigger creates a fresh token, immediately
+ * invalidates all others, and returns the new token again only to an idempotent retry. Giving a
+ * LOGIN the token from an earlier PERIODIC rotation would allow session fixation.
  *
- * The memory store runs this. In Redis `lua/lib/rotation.lua` does, and
- * `test/contract/rules/rotation.ts` holds both to the same rows.
+ * The memory store uses this code, and Redis uses `lua/lib/rotation.lua`.
+ * `test/contract/rules/rotation.ts` runs the same cases against both.
  */
 
 /**
@@ -29,12 +27,13 @@ const RETIRED_TOKENS_MAX = 4;
 /**
  * The effect of a rotation on a live session.
  *
- * - `install-with-grace`: the successor becomes current, the presented token stays for the grace.
- * - `hand-out`: nothing changes; the successor installed before is handed out.
- * - `install-at-once`: the successor becomes current, all other tokens end.
- * - `late-duplicate`: nothing changes; the answer is "rotated".
+ * - `install-with-grace`: the new token becomes current, and the presented token stays valid for
+ *   the grace period.
+ * - `hand-out`: nothing changes, and the token from the previous rotation is returned.
+ * - `install-at-once`: the new token becomes current, and all other tokens become invalid.
+ * - `late-duplicate`: nothing changes, and the outcome is "rotated".
  * - `reuse`: the session is revoked.
- * - `unknown-token`: nothing changes; the answer is "not found".
+ * - `unknown-token`: nothing changes, and the outcome is "not found".
  */
 export type RotationDecision =
   | "install-with-grace"
@@ -62,7 +61,7 @@ export function decideRotation(
   }
 }
 
-/** Installs a successor and lets the current token live on for `graceMs`. */
+/** Installs a new token and keeps the current one valid for `graceMs`. */
 export function succeedWithGrace(
   slots: TokenSlots,
   successor: string,
@@ -75,7 +74,7 @@ export function succeedWithGrace(
   };
 }
 
-/** Installs a successor and ends the current token and any in grace at once. */
+/** Installs a new token and immediately invalidates the current one and any in its grace period. */
 export function succeedAtOnce(slots: TokenSlots, successor: string, nowMs: number): TokenSlots {
   const current = { digest: slots.current, endedAtMs: nowMs };
   return {

@@ -1,38 +1,40 @@
 import type { LimitAction } from "../policy.js";
 
 /*
- * Chooses the sessions of a subject that have to go so that one more fits.
+ * Chooses which of a subject's sessions to evict so that a new one fits within the limits.
  *
- * The memory store runs this. In Redis `lua/lib/session_limit.lua` does, and
- * `test/contract/rules/session-limit.ts` holds both to the same rows.
+ * The memory store uses this code, and Redis uses `lua/lib/session_limit.lua`.
+ * `test/contract/rules/session-limit.ts` runs the same cases against both.
  */
 
-/** The most sessions that one step ends or clears away, so that no step is long. */
+/**
+ * The maximum number of sessions that one step evicts or cleans up, which keeps each step short.
+ */
 export const STEP_MAX = 10;
 
-/** A live session, as the limit compares it. */
+/** The fields of a live session that are needed to choose evictions. */
 export interface LimitCandidate {
   readonly sessionId: string;
   readonly lastSeenAtMs: number;
 }
 
-/** A limit on live sessions, and what a creation does that meets it. */
+/** A limit on live sessions, and the action to take if a new session would exceed it. */
 export interface SessionLimit {
-  /** 0: no limit. */
+  /** The maximum number of live sessions, or 0 for no limit. */
   readonly max: number;
   readonly action: LimitAction;
 }
 
-/** The live sessions that have to go so that one more fits, or its refusal. */
+/** Either the sessions to evict for a new session, or the decision to deny it. */
 type LimitDecision =
   | { readonly kind: "admit"; readonly evict: readonly string[] }
   | { readonly kind: "deny"; readonly liveSessions: number };
 
 /**
- * Applies a limit before one more session is created. Only live sessions count. Where the
- * limit was lowered, as many go as it takes.
+ * Applies a limit before a session is created. If the limit was lowered, it evicts as many sessions
+ * as necessary.
  *
- * @param live the live sessions that the limit counts, oldest first.
+ * @param live the live sessions that count towards the limit, oldest first.
  */
 export function applySessionLimit(
   live: readonly LimitCandidate[],
@@ -50,7 +52,7 @@ export function applySessionLimit(
     case "evict-oldest":
       return { kind: "admit", evict: idsOf(live.slice(0, excess)) };
     case "evict-least-recently-used": {
-      // The sort is stable, so of two that were last used together the older goes.
+      // The sort is stable, so the older session is evicted if two have the same last activity.
       const byUse = live.toSorted((a, b) => a.lastSeenAtMs - b.lastSeenAtMs);
       return { kind: "admit", evict: idsOf(byUse.slice(0, excess)) };
     }
@@ -58,12 +60,12 @@ export function applySessionLimit(
 }
 
 /**
- * Applies the limit of the new session's device, and then that of its subject: what goes for the
- * device makes room for the subject too. So a user at the limit may always log in again where the
- * policy has a new session take the place of an old one on the same device.
+ * Applies the device limit first and then the subject limit. An eviction for the device also frees
+ * a slot for the subject. So if the device limit evicts an old session, a user at the subject limit
+ * can still log in again on that device.
  *
  * @param live the subject's live sessions, oldest first.
- * @param onDevice those of them that the limit of the device counts.
+ * @param onDevice the live sessions that count towards the device limit.
  */
 export function applyBothLimits(
   { live, onDevice }: Record<"live" | "onDevice", readonly LimitCandidate[]>,
@@ -81,8 +83,8 @@ export function applyBothLimits(
 }
 
 /**
- * Finds the sessions above the limit, in order. The steps before a creation end them, and
- * leave as many as may live. The creation itself makes room for its own.
+ * Returns the sessions that already exceed the limit, in eviction order. The preliminary steps of a
+ * creation evict them, and its final step frees the slot for the new session.
  *
  * @param live as for `applySessionLimit`.
  */

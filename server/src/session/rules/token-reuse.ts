@@ -1,18 +1,20 @@
 /*
- * Decides that a token is reused: it comes back after its owner moved on.
+ * Detects the reuse of a token that a rotation has replaced.
  *
- * A token whose validity ended recently is a double click or a late duplicate. One
- * that comes back later has been in other hands: that is reuse, and it ends the
- * session.
+ * A token that became invalid only recently is probably a double click or a delayed request. If it
+ * is presented later than that, it is assumed to be stolen, and the session is revoked.
  *
- * The memory store runs this. In Redis `lua/lib/token_reuse.lua` does, and
- * `test/contract/rules/token-reuse.ts` holds both to the same rows.
+ * The memory store uses this code, and Redis uses `lua/lib/token_reuse.lua`.
+ * `test/contract/rules/token-reuse.ts` runs the same cases against both.
  */
 
-/** The time after its validity ended in which a token still passes for a late duplicate, in ms. */
+/** How long a replaced token still counts as a late duplicate after it became invalid, in ms. */
 const REUSE_TOLERANCE_MS = 30_000;
 
-/** True if a token whose validity ended at `endedAtMs` has been in other hands. */
+/**
+ * True if a token that became invalid at `endedAtMs` is presented so late that it is assumed to be
+ * stolen.
+ */
 export function isReuse(endedAtMs: number, nowMs: number): boolean {
   return nowMs - endedAtMs >= REUSE_TOLERANCE_MS;
 }

@@ -1,15 +1,14 @@
 /*
- * Finds a presented token among those that a session has had, as digests: the
- * current one, the previous one while its grace lasts, and the last few whose
- * validity has ended, each with the instant it ended.
+ * Looks up a presented token's digest among a session's tokens: the current one, the previous one
+ * during its grace period, and the last few retired ones.
  *
- * The retired ones tell a slow request of an innocent user (answered "rotated")
- * from a stranger's guess (answered "not found", and changing nothing: an id alone
- * can hurt nobody), and a double click from a stolen token that is used long after
- * its owner moved on.
+ * Retired tokens distinguish a legitimate but slow request (outcome "rotated") from a guessed token
+ * (outcome "not found"). A guess changes nothing, so knowing a session id is not enough to harm the
+ * session. The time of retirement distinguishes a double click from a stolen token that is used
+ * much later.
  *
- * The memory store runs this. In Redis `lua/lib/token_slots.lua` does, and
- * `test/contract/rules/token-slots.ts` holds both to the same rows.
+ * The memory store uses this code, and Redis uses `lua/lib/token_slots.lua`.
+ * `test/contract/rules/token-slots.ts` runs the same cases against both.
  */
 
 /** A token whose validity has ended. */
@@ -21,19 +20,19 @@ export interface RetiredToken {
 /** The tokens of one session, as lower-case hex digests. */
 export interface TokenSlots {
   readonly current: string;
-  /** Valid before `graceEndsAtMs`; from then on it counts as retired. */
+  /** The previous token. It is valid before `graceEndsAtMs`, and counts as retired from then on. */
   readonly previous: { readonly digest: string; readonly graceEndsAtMs: number } | undefined;
-  /** Oldest first, as many as a rotation keeps. */
+  /** The most recently retired tokens, oldest first. rotation.ts limits their number. */
   readonly retired: readonly RetiredToken[];
 }
 
 /**
- * The standing of a presented token among those of its session.
+ * The status of a presented token within its session.
  *
- * - `current`: the one to use.
- * - `previous`: replaced by a PERIODIC rotation, valid for `graceLeftMs` more.
- * - `retired`: its validity ended at `endedAtMs`.
- * - `unknown`: not of this session, or forgotten.
+ * - `current`: it is the session's newest token.
+ * - `previous`: a PERIODIC rotation replaced it, and it stays valid for another `graceLeftMs`.
+ * - `retired`: it became invalid at `endedAtMs`.
+ * - `unknown`: it never belonged to this session, or is too old to be remembered.
  */
 export type TokenStanding =
   | { readonly kind: "current" }

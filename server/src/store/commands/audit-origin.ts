@@ -1,9 +1,9 @@
-/** The call that changes something, and its caller. */
+/** The RPC method and caller that the audit trail records for a change. */
 export interface AuditOrigin {
   /** The full method name, `coatcheck.v1.SessionService/RevokeSession`. */
   readonly method: string;
-  /** The calling service; "local" where none is configured. */
+  /** The name of the calling service, or "local" if no callers are configured. */
   readonly caller: string;
-  /** The service and instance that a creation names as its origin. */
+  /** The service and instance that a create request reported as the session's origin. */
   readonly origin?: string | undefined;
 }

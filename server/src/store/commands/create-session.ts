@@ -7,10 +7,15 @@ import type { SessionRecord } from "./session-record.js";
 
 /** A session to create. */
 export interface CreateCommand extends Audited {
-  /** Carries the partition: the subject's, or any for an anonymous session. */
+  /**
+   * The id encodes the partition, which is the subject's, or an arbitrary one for an anonymous
+   * session.
+   */
   readonly sessionId: string;
   readonly tenantId: string;
-  /** Empty: anonymous; no index, no limit, no subject cutoff. */
+  /**
+   * Empty for an anonymous session, which has no subject index, session limit or subject cutoff.
+   */
   readonly subject: string;
   readonly clientId: string;
   readonly device: {
@@ -24,34 +29,34 @@ export interface CreateCommand extends Audited {
   /** SHA-256 of the token, lower-case hex. */
   readonly tokenDigest: string;
   /**
-   * The nonce that the token was derived with, lower-case hex. Kept with the request, never
-   * secret.
+   * The nonce from which the token was derived, in lower-case hex. It is not secret, and is stored
+   * in the idempotency record.
    */
   readonly nonce: string;
-  /** SHA-256 of the recovery token, lower-case hex, where the policy allows recovery. */
+  /** SHA-256 of the recovery token in lower-case hex, if the policy allows recovery. */
   readonly recoveryDigest: string | undefined;
   readonly request: RequestRecord | undefined;
   /**
-   * Live sessions of the tenant, in all partitions; undefined: any number. Each
-   * partition refuses above its share, see `session/partition.ts`.
+   * The tenant's limit on live sessions across all partitions, or undefined for no limit. Each
+   * partition enforces its own share; see `session/partition.ts`.
    */
   readonly tenantSessionsMax?: number | undefined;
   /**
-   * Digest of the session that this one takes over from, where that may happen once: for
-   * ten minutes no other session is created under it while this one lives.
+   * The digest of a session that this one replaces and that may be replaced only once. For ten
+   * minutes, no other session can be created with the same claim while this one is live.
    */
   readonly claim?: string | undefined;
   /**
-   * The session that this one goes on for, of the same tenant and subject. It must have ended by
-   * idleness alone and its window must not be over; then it ends in the same step. The new one
-   * keeps its creation and the revision it was issued at, so that cutoffs find it as they would have
-   * found the old one, the age of its authentication, and no more than what was left of its life.
+   * The session to recover, which must have the same tenant and subject. It must have ended only
+   * through its idle timeout, and still be within its recovery window. It is revoked in the same
+   * step. The new session inherits its creation time and issue revision, so the same cutoffs apply.
+   * It also inherits the authentication time, and cannot outlive the old absolute deadline.
    */
   readonly recovers?: { readonly sessionId: string; readonly recoveryDigest: string } | undefined;
   /**
-   * Given for a session of another store. Its id is kept under `ticket` for `keepMs`, in the same
-   * step; while that mapping holds anything the result is `claimed`, with what it holds. The last
-   * use of the session was `unusedMs` ago.
+   * Set for a session that is imported from another store. The same step stores an import mapping
+   * from `ticket` to the new session id for `keepMs`. If that mapping already exists, the result is
+   * `claimed` with the mapping's value. `unusedMs` is the time since the session's last activity.
    */
   readonly imported?:
     | {
@@ -60,19 +65,19 @@ export interface CreateCommand extends Audited {
         readonly unusedMs: number;
       }
     | undefined;
-  /** Base of the event ids of evictions. */
+  /** The prefix for the event ids of any evictions. */
   readonly eventId: string;
 }
 
 /**
- * The result of one step of a creation. A step does a bounded amount of work, and where there is
- * more to do the next one goes on from its progress.
+ * The result of one step of a creation. Each step does a bounded amount of work. If it returns
+ * `more`, the next step continues from its `progress`.
  */
 export type CreateStep<Progress> =
   | CreateResult
   | {
       readonly kind: "more";
-      /** The sessions that this step ended. */
+      /** The number of sessions that this step evicted. */
       readonly evicted: number;
       readonly progress: Progress;
     };
@@ -81,35 +86,48 @@ export type CreateStep<Progress> =
 export type CreateResult =
   | {
       readonly kind: "created";
-      /** The first call's, where this is a repeat. */
+      /** For an idempotent retry, this is the id of the session that the first call created. */
       readonly sessionId: string;
       readonly nonce: string;
       readonly tokenDigest: string;
-      /** The sessions that the creation itself ended. */
+      /** The ids of the sessions that were evicted to make room for this one. */
       readonly evicted: readonly string[];
-      /** The number of sessions above the limit that its earlier steps ended. */
+      /**
+       * The number of sessions that earlier steps evicted because they already exceeded the limit.
+       */
       readonly surplus: number;
       readonly revision: Revision;
       readonly record: SessionRecord;
-      /** True if an earlier call with the same request did the work. */
+      /** True if this was an idempotent retry of an earlier call. */
       readonly repeated: boolean;
     }
-  /** At least as many sessions live as may. Those that are not known to have ended are counted. */
+  /**
+   * The subject has reached its session limit. `liveSessions` counts all sessions that are not
+   * known to have ended.
+   */
   | { readonly kind: "limit-reached"; readonly liveSessions: number }
-  /** As many of the subject's sessions live on the device as may. Nothing was written or evicted. */
+  /** The subject has reached its session limit on this device. Nothing was written or evicted. */
   | { readonly kind: "device-full"; readonly liveSessions: number }
-  /** The tenant has its share of sessions in this partition. Nothing was written or evicted. */
+  /**
+   * The tenant has used up this partition's share of its session limit. Nothing was written or
+   * evicted.
+   */
   | { readonly kind: "tenant-full" }
   /**
-   * Applied before, and the session is no longer live or its token no longer current or in grace.
+   * The request was already applied, but its session has since ended or its token is no longer
+   * valid.
    */
   | { readonly kind: "superseded"; readonly sessionId: string }
-  /** Another call created a session under the same claim, and it lives. Nothing was applied. */
+  /**
+   * Another call already created a live session with the same claim, or the same import mapping
+   * exists. Nothing was applied.
+   */
   | { readonly kind: "claimed"; readonly sessionId: string }
   /**
-   * The session to recover cannot be: `valid` where it lives. Nothing was applied, unless this
-   * very call detected reuse: a recovery token that was spent comes back late, so it has been in
-   * other hands, and what it bought has ended at `revision`.
+   * The session cannot be recovered. `outcome` gives the reason, and is `valid` if the session is
+   * still live. Nothing was applied, unless this call detected late reuse of a spent recovery
+   * token. In that case the token is assumed to be stolen, and the session recovered with it was
+   * revoked at `revision`.
    */
   | {
       readonly kind: "unrecoverable";

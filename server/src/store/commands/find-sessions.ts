@@ -1,11 +1,11 @@
 import type { SessionRecord } from "./session-record.js";
 
-/** The sessions that are looked for. Each part that is given must hold. */
+/** The criteria of a session search. A session must match all that are set. */
 export interface SessionFilter {
   readonly tenantId: string | undefined;
   readonly state: SessionRecord["state"] | undefined;
   readonly createdBeforeMs: number | undefined;
-  /** Bytes that the facts must contain: the encodings of some of them. */
+  /** Byte sequences that the stored session data must contain; see `codec/search-filter.ts`. */
   readonly factsWith: readonly Buffer[];
 }
 
@@ -13,21 +13,26 @@ export interface SessionFilter {
 export interface FindQuery {
   readonly partition: number;
   readonly filter: SessionFilter;
-  /** The `next` of the step before; undefined: the beginning. */
+  /** The `next` cursor from the previous step, or undefined to start at the beginning. */
   readonly after: string | undefined;
-  /** The most sessions to return, about; undefined: none, they are only counted. */
+  /**
+   * The approximate maximum number of sessions to return. If undefined, matches are only counted.
+   */
   readonly most: number | undefined;
 }
 
-/** The result of a step, which looks at a bounded number of sessions. */
+/** The result of one search step, which scans a bounded number of sessions. */
 export interface FindStep {
-  /** Those that match, in no order. */
+  /** The matching sessions, in no particular order. */
   readonly records: readonly SessionRecord[];
-  /** The sessions that were read, and the number of them that match. */
+  /** The number of sessions that this step read. `matched` is the number that matched. */
   readonly read: number;
   readonly matched: number;
-  /** The sessions that count for the tenant in the partition, live ones mostly; 0 without one. */
+  /**
+   * The approximate number of the tenant's live sessions in this partition, or 0 if the filter has
+   * no tenant.
+   */
   readonly ofTenant: number;
-  /** Undefined at the end of the partition. */
+  /** The cursor for the next step, or undefined at the end of the partition. */
   readonly next: string | undefined;
 }

@@ -1,10 +1,19 @@
-/** An import mapping to read or to keep: the note of which session one of another store became. */
+/**
+ * A command to read, create or extend an import mapping, which links a session from another store
+ * to its imported session.
+ */
 export interface ImportMappingCommand {
   readonly partition: number;
-  /** A key digest. */
+  /** The digest under which the mapping is stored. */
   readonly ticket: string;
-  /** The least time for which it is kept from now on, in ms. Undefined: nothing is written. */
+  /**
+   * The minimum time to retain the mapping from now on, in ms. If undefined, the mapping is only
+   * read.
+   */
   readonly keepMs?: number | undefined;
-  /** The content of the mapping if there is none yet; empty: it is void. Undefined: none is made. */
+  /**
+   * The session id to store if the mapping does not exist yet. An empty string creates a void
+   * mapping that leads to no session, and undefined creates none.
+   */
   readonly sessionId?: string | undefined;
 }

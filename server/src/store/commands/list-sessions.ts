@@ -1,6 +1,6 @@
 import type { SessionRecord } from "./session-record.js";
 
-/** The subject whose sessions are listed, and the place to go on from. */
+/** A request for one page of a subject's sessions. */
 export interface ListQuery {
   readonly tenantId: string;
   readonly subject: string;
@@ -8,13 +8,13 @@ export interface ListQuery {
   readonly after: ListCursor | undefined;
 }
 
-/** A place in a subject's index. */
+/** A position in a subject's session index, for pagination. */
 export interface ListCursor {
   readonly createdAtMs: number;
   readonly sessionId: string;
 }
 
-/** A page; it may be short and still not be the last. */
+/** One page of sessions. A page can be shorter than the limit without being the last one. */
 export interface ListPage {
   readonly records: readonly SessionRecord[];
   readonly next: ListCursor | undefined;

@@ -1,20 +1,26 @@
 /**
- * A condition on the session that a command names. One that does not meet it is answered
- * as one that does not exist, also to a repeat: whoever may not see a session is not told
- * that it is there (S-28). A session never changes its tenant or subject, so what was read
- * under a condition may be written under it.
+ * A condition that the command's session must meet. A session that fails it is reported as
+ * nonexistent, even to an idempotent retry, so that an unauthorized caller cannot learn that it
+ * exists (S-28). A session's tenant and subject never change, so those conditions still hold for a
+ * write that follows a read.
  */
 export interface Precondition {
-  /** The tenants of which the session's must be one; none of them: no session meets it. Undefined: any. */
+  /**
+   * The session must belong to one of these tenants. An empty list matches no session, and
+   * undefined matches any.
+   */
   readonly tenantIds?: readonly string[] | undefined;
-  /** The subject, within its tenant, that the session is for; empty: none; undefined: any. */
+  /**
+   * The subject that the session must have. An empty string matches anonymous sessions, and
+   * undefined matches any.
+   */
   readonly subject?: string | undefined;
-  /** The digest of the session's recovery token; undefined: none is asked for. */
+  /** If set, the digest that the session's recovery token must have. */
   readonly recoveryDigest?: string | undefined;
 }
 
-/** The part of a command that says which sessions it finds. */
+/** The part of a command that restricts which sessions it may access. */
 export interface Conditional {
-  /** Undefined: every session. */
+  /** If undefined, the command may access any session. */
   readonly precondition?: Precondition | undefined;
 }

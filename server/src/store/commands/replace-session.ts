@@ -2,10 +2,10 @@ import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import type { Audited } from "./request.js";
 
-/** An anonymous session that a new one takes over from. */
+/** A command to end an anonymous session because a new session replaces it. */
 export interface ReplaceCommand extends Audited {
   readonly sessionId: string;
-  /** Must be a valid token of the live session. */
+  /** The digest of the presented token, which must be valid for the live session. */
   readonly presentedDigest: string;
   readonly successorId: string;
   readonly eventId: string;
@@ -13,7 +13,7 @@ export interface ReplaceCommand extends Audited {
 
 /** The result of a replacement. */
 export type ReplaceResult =
-  /** Also where the same successor had replaced it before. */
+  /** The session was replaced by this successor, either now or in an earlier call. */
   | { readonly kind: "replaced"; readonly revision: Revision }
   | {
       readonly kind: "refused";

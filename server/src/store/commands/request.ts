@@ -1,29 +1,32 @@
 import type { AuditOrigin } from "./audit-origin.js";
 
 /**
- * The record that makes a mutation repeatable for ten minutes. The store looks it up
- * before anything else.
+ * Identifies a mutation, so that retries within ten minutes are idempotent. The store looks it up
+ * before it changes anything.
  */
 export interface RequestRecord {
   /**
-   * Digest of the method, the tenant or session id, the presented token and the
-   * trigger where there are any, and the request id.
+   * The idempotency key: a digest of the method, the tenant or session id, the request id and, if
+   * present, the presented token and the trigger.
    */
   readonly key: string;
-  /** Digest of the arguments that decide the effect. */
+  /**
+   * A digest of the arguments that determine the effect. It detects a request id that is reused for
+   * a different request.
+   */
   readonly argumentsDigest: string;
 }
 
-/** The answer to a request id that was used before with other arguments. Nothing was applied. */
+/** The result if a request id was already used with different arguments. Nothing was applied. */
 export interface RequestIdReused {
   readonly kind: "request-id-reused";
 }
 
-/** The one value of `RequestIdReused`. */
+/** The shared instance of `RequestIdReused`. */
 export const REQUEST_ID_REUSED: RequestIdReused = { kind: "request-id-reused" };
 
 /** The part of a mutation that names its caller. */
 export interface Audited {
-  /** Undefined: the change leaves no entry in the audit trail. */
+  /** If undefined, the change is not written to the audit trail. */
   readonly audit?: AuditOrigin | undefined;
 }

@@ -1,6 +1,6 @@
 import type { InitiatingEntity, RevocationReason } from "../../session/outcome.js";
 
-/** The reason of a revocation and its initiator. */
+/** Why a session is revoked, and who initiated it. */
 export interface RevocationCause {
   readonly reason: RevocationReason;
   readonly initiatingEntity: InitiatingEntity;

@@ -3,37 +3,40 @@ import type { ListCursor } from "./list-sessions.js";
 import type { Audited, RequestIdReused, RequestRecord } from "./request.js";
 import type { RevocationCause } from "./revocation-cause.js";
 
-/** One batch of ending a subject's sessions on one device. */
+/** A command to revoke one batch of a subject's sessions on one device. */
 export interface RevokeDeviceCommand extends Audited {
   readonly tenantId: string;
   readonly subject: string;
   readonly deviceId: string;
-  /** True: nothing is written where no session ends. @default false */
+  /** If true, nothing is written unless at least one session is revoked. @default false */
   readonly ifAny?: boolean;
-  /** Undefined for the first batch, then `progress` of the result before. */
+  /** The `progress` from the previous batch's result, or undefined for the first batch. */
   readonly progress: DeviceProgress | undefined;
   readonly cause: RevocationCause;
   readonly request: RequestRecord | undefined;
   readonly eventId: string;
 }
 
-/** The progress of a device revocation, with the head and instant noted at its first batch. */
+/**
+ * The progress of a device revocation, including the head of the log and the time at its first
+ * batch.
+ */
 export interface DeviceProgress {
   readonly notedHead: Revision;
-  /** Sessions created after it are exempted: they are logins after the call. */
+  /** The time of the first batch. Sessions created later are new logins, and are not revoked. */
   readonly notedAtMs: number;
   readonly after: ListCursor | undefined;
   readonly revokedCount: number;
   readonly revision: Revision;
 }
 
-/** The result of a batch. A repeat goes on from where the first attempt got to. */
+/** The result of one batch. An idempotent retry continues where the earlier attempt stopped. */
 export type RevokeDeviceResult =
   | {
       readonly kind: "progress";
       readonly finished: boolean;
       readonly progress: DeviceProgress;
-      /** The largest staleness bound ever granted, in ms. */
+      /** The largest staleness bound that any instance has granted to caches, in ms. */
       readonly leaseMaxMs: number;
     }
   | RequestIdReused;

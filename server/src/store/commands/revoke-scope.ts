@@ -8,9 +8,12 @@ export type RevocationScope =
       readonly kind: "subject";
       readonly tenantId: string;
       readonly subject: string;
-      /** Exempted and re-stamped; must be live and belong to the subject. */
+      /**
+       * A session to exempt, which is reissued at the cutoff's revision. It must be live and belong
+       * to the subject.
+       */
       readonly exceptSessionId: string | undefined;
-      /** True: nothing is done where the subject has no sessions. @default false */
+      /** If true, nothing is written if the subject has no sessions. @default false */
       readonly ifAny?: boolean;
     }
   | {
@@ -19,14 +22,14 @@ export type RevocationScope =
       readonly clientId: string;
       readonly createdBeforeMs: number | undefined;
       /**
-       * The number of sessions that the result tells, and that of a repeat.
-       * @default the number that count for the tenant
+       * The session count to report in the result, including to idempotent retries.
+       * @default the tenant's session count in this partition
        */
       readonly countEstimate?: number | undefined;
     }
   | { readonly kind: "all" };
 
-/** Sessions to end by a cutoff. */
+/** A command to revoke a group of sessions in one partition with a cutoff. */
 export interface RevokeScopeCommand extends Audited {
   readonly partition: number;
   readonly scope: RevocationScope;
@@ -40,12 +43,15 @@ export type RevokeScopeResult =
   | {
       readonly kind: "revoked";
       readonly revision: Revision;
-      /** From the subject's index, or the tenant's count; 0 for all. */
+      /**
+       * The estimated number of revoked sessions, from the subject's index or the tenant's count.
+       * It is 0 for the scope `all`.
+       */
       readonly countEstimate: number;
-      /** The largest staleness bound ever granted, in ms. */
+      /** The largest staleness bound that any instance has granted to caches, in ms. */
       readonly leaseMaxMs: number;
     }
-  /** The subject has no sessions, and the command asked for some. Nothing was applied. */
+  /** The subject has no sessions and `ifAny` was set, so nothing was applied. */
   | { readonly kind: "no-sessions" }
   | { readonly kind: "except-not-live" }
   | { readonly kind: "too-many-cutoffs"; readonly limit: number }

@@ -1,13 +1,19 @@
 import type { EarlierFacts } from "./session-record.js";
 
-/** The facts and the history of a session in other bytes, as under another key. */
+/**
+ * A command to replace the stored bytes of a session's data and earlier versions, for example to
+ * re-encrypt them.
+ */
 export interface RewriteCommand {
   readonly sessionId: string;
-  /** The version that they were read at. */
+  /** The session version at which the data was read. */
   readonly expectedVersion: number;
   readonly facts: Buffer;
   readonly history: readonly EarlierFacts[];
 }
 
-/** The result of a rewrite. Overtaken: the record is at another version, or gone. */
+/**
+ * The result of a rewrite. `overtaken` means that the record has changed or was deleted since it
+ * was read.
+ */
 export type RewriteResult = "rewritten" | "overtaken";

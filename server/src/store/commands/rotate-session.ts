@@ -5,16 +5,22 @@ import type { Conditional } from "./precondition.js";
 import type { Audited, RequestIdReused, RequestRecord } from "./request.js";
 import type { SessionRecord } from "./session-record.js";
 
-/** A successor token to install. */
+/** A command to replace a session's token with a new one, its successor. */
 export interface RotateCommand extends Audited, Conditional {
   readonly sessionId: string;
   readonly presentedDigest: string;
   readonly trigger: RotationTrigger;
   readonly successorDigest: string;
-  /** 16 bytes, lower-case hex: the successor is derived from it and the presented token. */
+  /**
+   * The nonce (16 bytes in lower-case hex) from which the new token is derived, together with the
+   * presented token.
+   */
   readonly nonce: string;
   readonly recoveryDigest: string | undefined;
-  /** New facts with the version they were read at; never with `periodic`. */
+  /**
+   * Updated session data, such as a higher AAL, with the version that it is based on. It is never
+   * set for a `periodic` rotation.
+   */
   readonly raised:
     | { readonly facts: Buffer; readonly expectedVersion: number; readonly checked: StatedFacts }
     | undefined;
@@ -26,7 +32,10 @@ export interface RotateCommand extends Audited, Conditional {
 export type RotateResult =
   | {
       readonly kind: "rotated";
-      /** The nonce that the successor is derived with: the command's, or an earlier one's. */
+      /**
+       * The nonce from which the new token is derived. It comes from this command, or from the
+       * earlier rotation whose token is returned again.
+       */
       readonly nonce: string;
       readonly successorDigest: string;
       readonly revision: Revision;
@@ -39,7 +48,10 @@ export type RotateResult =
     }
   | {
       readonly kind: "refused";
-      /** Never `valid`. `revoked` with `revision` where this very call detected reuse. */
+      /**
+       * The reason for the refusal, which is never `valid`. If this call detected token reuse, it
+       * is `revoked` and `revision` is set.
+       */
       readonly outcome: ValidationOutcome;
       readonly end: SessionEnd | undefined;
       readonly revision: Revision | undefined;

@@ -1,36 +1,42 @@
 import type { SessionEnd } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 
-/** A session as the store shows it. */
+/** A session as the store returns it. */
 export interface SessionRecord {
   readonly sessionId: string;
-  /** The encoded `Session` without anything the store sets. The store never looks into it. */
+  /**
+   * The session data: an encoded `Session` message without the fields that the store sets. The
+   * store never decodes it.
+   */
   readonly facts: Buffer;
   readonly state: "active" | "revoked" | "expired";
   readonly createdAtMs: number;
   readonly lastSeenAtMs: number;
-  /** 0: no idle timeout. */
+  /** The idle timeout in ms, or 0 if there is none. */
   readonly idleTimeoutMs: number;
   readonly absoluteDeadlineMs: number;
   readonly updatedAtMs: number;
   readonly version: number;
-  /** The uses that were written: at most one in a touch interval. */
+  /** The number of touches that were written, which is at most one per touch interval. */
   readonly recordedUses: number;
   readonly issued: Revision;
-  /** Present where `state` is not `active`. */
+  /** When and why the session ended. It is set unless `state` is `active`. */
   readonly end: SessionEnd | undefined;
   /** The store's time when the record was read. */
   readonly nowMs: number;
-  /** The facts before the last updates, newest first. Only where a read asked for them. */
+  /**
+   * Earlier versions of the session data, newest first. They are included only if
+   * `ReadOptions.history` is set.
+   */
   readonly history?: readonly EarlierFacts[];
 }
 
-/** The facts that an update replaced. */
+/** An earlier version of the session data, which an update replaced. */
 export type EarlierFacts = Pick<SessionRecord, "version" | "updatedAtMs" | "facts">;
 
 /** The parts of a record that are read only on demand. */
 export interface ReadOptions {
   readonly history?: boolean;
-  /** False: encrypted attributes stay so, and the read needs no key. @default true */
+  /** If false, encrypted attributes are not decrypted, so the read needs no key. @default true */
   readonly decrypt?: boolean;
 }

@@ -1,7 +1,7 @@
-/** The result of a step of settling. */
+/** The result of one step of the sweep that marks the sessions covered by a cutoff as revoked. */
 export interface SettleResult {
-  /** Sessions whose end was written. */
+  /** The number of sessions that this step marked as revoked. */
   readonly settled: number;
-  /** The time until the next step has something to do, in ms; undefined where nothing is left. */
+  /** The time until the next step is due, in ms, or undefined if the sweep is complete. */
   readonly nextInMs: number | undefined;
 }

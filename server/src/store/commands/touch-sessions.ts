@@ -1,7 +1,10 @@
-/** A use of a session that a cache answered. */
+/** A touch: a client's report that it validated a session from its cache. */
 export interface SessionUse {
   readonly sessionId: string;
-  /** The tenant that the session must belong to; undefined: any that the caller may touch. */
+  /**
+   * The tenant that the session must belong to. If undefined, any tenant that the caller may access
+   * is accepted.
+   */
   readonly tenantId?: string | undefined;
   readonly tokenDigest: string;
   readonly idleForMs: number;

@@ -3,14 +3,14 @@ import type { Conditional } from "./precondition.js";
 import type { Audited, RequestIdReused, RequestRecord } from "./request.js";
 import type { SessionRecord } from "./session-record.js";
 
-/** New facts for a session. */
+/** A command to replace a session's data. */
 export interface UpdateCommand extends Audited, Conditional {
   readonly sessionId: string;
-  /** Undefined: the new facts equal the old ones, so nothing is to be written. */
+  /** The new session data, or undefined if it is unchanged and need not be written. */
   readonly facts: Buffer | undefined;
-  /** The version the facts were read at. */
+  /** The session version on which the new data is based. */
   readonly expectedVersion: number;
-  /** The earlier versions that the record keeps after a change. @default 0 */
+  /** The number of earlier versions that the record retains after a change. @default 0 */
   readonly historyVersions?: number | undefined;
   /** True if a `changed` event is to be appended. */
   readonly invalidateCaches: boolean;

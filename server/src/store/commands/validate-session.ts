@@ -7,46 +7,59 @@ import type {
 } from "../../session/rules/checks.js";
 import type { SessionRecord } from "./session-record.js";
 
-/** A token to answer. */
+/** A command to validate one token. */
 export interface ValidateCommand {
   readonly sessionId: string;
-  /** SHA-256 of the token, lower-case hex. Not looked at where `tokenFamily` is given. */
+  /** SHA-256 of the token in lower-case hex. It is ignored if `tokenFamily` is set. */
   readonly tokenDigest: string;
-  /** The token family that the session must still have, in place of a token. */
+  /**
+   * Checks a followed session without its token: the session must still have this token family. The
+   * family is the revision of the creation or of the last non-periodic rotation.
+   */
   readonly tokenFamily?: Revision | undefined;
   readonly tenantId: string;
-  /** True if a VALID outcome counts as a use. */
+  /** True if a successful validation counts as activity and extends the idle deadline. */
   readonly touch: boolean;
-  /** The clients among which the session's must be; empty: any. */
+  /** The session's client id must be one of these. An empty list accepts any. */
   readonly audienceClientIds: readonly string[];
   readonly binding: BindingPresented | undefined;
   readonly requirements: RequestedRequirements | undefined;
-  /** The reply must be at least this new, or `StoreBehindError`. */
+  /** If the log has not reached this revision, the call rejects with `StoreBehindError`. */
   readonly minRevision: Revision | undefined;
 }
 
 /**
- * The answer for one token. Checks in order: exists, tenant, secret, audience,
- * ended (a session ended with reason `replaced` answers `rotated`), cutoffs,
- * absolute deadline, idle deadline, retired token (`rotated`), binding,
- * requirements (aal and amr, then age). A token family that is another one, or not known,
- * stands where a retired token does.
+ * The result of validating one token. The checks run in this order: existence, tenant, secret,
+ * audience, recorded end, cutoffs, absolute deadline, idle deadline, retired token, binding, and
+ * requirements (AAL and AMR, then age).
+ *
+ * The outcome is `rotated` for a retired token, for a token family that differs or is unknown, and
+ * for a session that ended with the reason `replaced`.
  */
 export interface ValidateReply {
   readonly outcome: ValidationOutcome;
-  /** The head of the log at which the answer was computed. */
+  /** The head of the log at the time of the validation. */
   readonly asOf: Revision;
-  /** Only where `outcome` is `valid`. */
+  /** The session, if the outcome is `valid`. */
   readonly record: SessionRecord | undefined;
-  /** Only where `valid`; undefined where the issuer did not say. */
+  /** The time of authentication, if the outcome is `valid` and the login service stated it. */
   readonly authenticatedAtMs: number | undefined;
-  /** Only where `valid` and the token is a previous one: the rest of its grace. */
+  /**
+   * The remaining grace period, if the outcome is `valid` and a periodic rotation has replaced the
+   * token.
+   */
   readonly graceLeftMs: number | undefined;
-  /** Only where `valid`; undefined where the record does not tell it. */
+  /** The session's token family, if the outcome is `valid` and the record has one. */
   readonly tokenFamily: Revision | undefined;
-  /** The end of a session that has ended; with `rotated` that of a replaced one. */
+  /**
+   * When and why the session ended, if it has. With the outcome `rotated`, it is set only if
+   * another session replaced this one.
+   */
   readonly end: SessionEnd | undefined;
-  /** Only for a token family, where the session has idled out and can be recovered: for how long. */
+  /**
+   * The remaining recovery window. It is set only for a `tokenFamily` check of a recoverable
+   * session that expired through inactivity.
+   */
   readonly recoverableForMs?: number | undefined;
   readonly bindingWarnings: readonly BindingField[];
 }

@@ -17,28 +17,31 @@ import { findRecoverable, handOver, inherit } from "./partition/recovery.js";
 import { settleSessions } from "./settle-sessions.js";
 import { removeDead, surveyOldest } from "./survey.js";
 
-/** The steps of one creation that settle what a cutoff ended. The rest is the sweeper's. */
+/**
+ * The maximum number of sweep steps that one creation runs to free its tenant's capacity. The
+ * background sweeper does the rest.
+ */
 const SETTLING_STEPS_MAX = 4;
 
 /** The progress of a creation over its steps. */
 export interface CreateProgress {
-  /** The number of sessions evicted, for the ids of their events. */
+  /** The number of sessions evicted so far, which is used to number their event ids. */
   readonly evicted: number;
-  /** The steps that only settled what a cutoff ended. */
+  /** The number of steps so far that only swept sessions covered by a cutoff. */
   readonly settled: number;
-  /** The ids evicted since all sessions have to go; undefined where they need not. */
+  /** The ids evicted so far by a multi-step `evict-all`, or undefined if none is in progress. */
   readonly all: readonly string[] | undefined;
 }
 
 const NO_PROGRESS: CreateProgress = { evicted: 0, settled: 0, all: undefined };
 
-/** A step of a creation, at an instant. */
+/** The context of one step of a creation. */
 interface Creation {
   readonly partition: MemoryPartition;
   readonly command: CreateCommand;
   readonly progress: CreateProgress;
   readonly subjectKey: string | undefined;
-  /** The session that the new one goes on for. */
+  /** The session that is being recovered, if any. */
   readonly recovered: MemoryRecord | undefined;
   readonly nowMs: number;
 }
@@ -46,16 +49,16 @@ interface Creation {
 type Step = CreateStep<CreateProgress>;
 
 /**
- * Takes one step of a creation. A repeat is answered before anything is evicted: a client
- * that lost the reply must not lose an older session to its own retry.
+ * Runs one step of a creation. An idempotent retry is recognized before any eviction, so that a
+ * client that lost the response does not lose another session by retrying.
  *
- * A step looks at as many of the oldest sessions as may live, and a few more. Of more than
- * may live those to go are among them, whatever is behind, so it ends them and asks to be
- * called again. A creation whose steps stop half-way has ended the sessions that had to go
- * first, and its repeat ends the rest: where all have to go, the request says so from the
- * first of them on.
+ * A step examines only the oldest sessions: as many as the limit allows, plus a few. If the subject
+ * has more, the step evicts the excess among those and returns `more`. If the steps stop halfway,
+ * only sessions that had to be evicted anyway are gone, and a retry evicts the rest. For
+ * `evict-all`, the first eviction is noted in the idempotency record, so that the retry still
+ * evicts all.
  *
- * @param progress of the step before; undefined in the first.
+ * @param progress the progress of the previous step, or undefined for the first step.
  */
 export function createSession(
   partition: MemoryPartition,
@@ -77,7 +80,8 @@ export function createSession(
     return { kind: "claimed", sessionId: importedAs };
   }
   if (partition.records.has(command.sessionId)) {
-    // Never adopt an id (S-02): its old record may be a revocation that must not be forgotten.
+    // Never reuse an id (S-02), because its existing record may hold a revocation that must not be
+    // lost.
     throw new StoreUnavailableError(
       `Cannot create session ${command.sessionId}: a session with this id already exists`,
       "no",
@@ -96,10 +100,13 @@ export function createSession(
   });
 }
 
-/** Ends what has to go for the session, and adds it once that is no more than one step may. */
+/**
+ * Evicts sessions as the limits require, and adds the new session once the remaining evictions fit
+ * into one step.
+ */
 function makeRoom(creation: Creation): Step {
   const { partition, command, progress } = creation;
-  // All have to go: as if one alone could live.
+  // During `evict-all`, a limit of 1 leaves room only for the new session.
   const max = progress.all === undefined ? command.policy.maxSessionsPerSubject : 1;
   const limit = { max, action: command.policy.limitAction };
   const device = deviceLimitOf(creation);
@@ -124,7 +131,7 @@ function makeRoom(creation: Creation): Step {
     removeDead(partition, survey);
     return goOn(creation, surplus, progress.all);
   }
-  // A limit of the device that is new, or was lowered, may meet more than a step may end.
+  // A new or lowered device limit may require more evictions than one step allows.
   const onDevice = findSurplus(survey.onDevice, device).slice(0, STEP_MAX);
   if (onDevice.length > 0) {
     evict(creation, onDevice);
@@ -133,7 +140,8 @@ function makeRoom(creation: Creation): Step {
   const gone = survey.dead.filter(({ until }) => until === "gone").slice(0, STEP_MAX);
   const ending = decision.evict.length + gone.length + (creation.recovered === undefined ? 0 : 1);
   if (isTenantFull(partition, command, ending)) {
-    // Not for what a cutoff has ended already, once it is settled.
+    // Sessions covered by a cutoff count until they are swept, so run some sweep steps before
+    // rejecting.
     if (partition.settling === undefined || progress.settled >= SETTLING_STEPS_MAX) {
       return reject(creation, { kind: "tenant-full" });
     }
@@ -141,7 +149,8 @@ function makeRoom(creation: Creation): Step {
     const settled = progress.settled + 1;
     return { kind: "more", evicted: 0, progress: { ...progress, settled } };
   }
-  // Sessions above the limit were ended before, so these are more only where all have to go.
+  // Earlier steps evicted any excess over the limit, so only `evict-all` can leave this many
+  // evictions.
   if (decision.evict.length > STEP_MAX + 1) {
     const first = decision.evict.slice(0, STEP_MAX);
     evict(creation, first);
@@ -162,14 +171,16 @@ function reject({ partition, command, nowMs }: Creation, refusal: Step): Step {
   return refusal;
 }
 
-/** The limit of the new session's device; none where there is no device, or all have to go. */
+/**
+ * Returns the device limit. There is none if the session has no device id, or during `evict-all`.
+ */
 function deviceLimitOf({ command, progress }: Creation): SessionLimit {
   const { maxSessionsPerDevice, deviceLimitAction } = command.policy;
   const isLimited = command.device.id !== "" && progress.all === undefined;
   return { max: isLimited ? maxSessionsPerDevice : 0, action: deviceLimitAction };
 }
 
-/** Asks for another step, after one that evicted some. */
+/** Returns the result that requests another step after some evictions. */
 function goOn(
   { progress }: Creation,
   evicted: readonly string[],
@@ -186,7 +197,7 @@ function goOn(
   };
 }
 
-/** Adds the session, and ends the one that it goes on for. */
+/** Adds the new session. For a recovery, it also revokes the old one. */
 function add(creation: Creation): MemoryRecord {
   const { partition, command, recovered, nowMs } = creation;
   const { audit, eventId } = command;
@@ -209,7 +220,7 @@ function add(creation: Creation): MemoryRecord {
   return record;
 }
 
-/** Remembers the session for a repeat, and shows it. */
+/** Stores the idempotency record and the claim, and builds the result. */
 function remember(creation: Creation, record: MemoryRecord, evicted: readonly string[]): Step {
   const { partition, command, progress, nowMs } = creation;
   const { sessionId, nonce, tokenDigest } = command;
@@ -226,7 +237,10 @@ function claimOf({ claim }: CreateCommand): { key: string; argumentsDigest: stri
   return claim === undefined ? undefined : { key: claim, argumentsDigest: "" };
 }
 
-/** True if the tenant has its share of sessions, less those that this call ends. */
+/**
+ * True if the tenant's share of this partition is full, even without the sessions that this call
+ * ends.
+ */
 function isTenantFull(
   partition: MemoryPartition,
   { tenantId, tenantSessionsMax }: CreateCommand,

@@ -44,44 +44,47 @@ import { updateSession } from "./update-session.js";
 import { validateSession } from "./validate-session.js";
 
 /*
- * The store of one process: `npm start` on a fresh machine, and other teams'
- * tests. Nothing survives a restart.
+ * An in-process store for local development and for the tests of services that use Coatcheck.
+ * Nothing survives a restart.
  *
- * It follows the same contract as the Redis store: `test/contract/` runs on both, and
- * a difference is a bug in one of them.
+ * It implements the same contract as the Redis store. `test/contract/` runs against both, and any
+ * difference is a bug in one of them.
  *
- * Every method runs to its end in one turn of the event loop. It answers through a
- * promise all the same, so that nobody comes to rely on an answer that is there at
- * once. A store may be away at any time; this one is away only after `close`.
+ * Each step completes synchronously, but its result is still returned as a promise, so that no
+ * caller comes to rely on synchronous results. Callers must expect any store to become unavailable,
+ * although this one does so only after `close`.
  */
 
 /** The options of the memory store. */
 export interface MemoryStoreOptions extends StoreOptions {
   readonly clock: Clock;
   /**
-   * Sessions of all partitions, ended ones in retention included; above it `create`
-   * rejects with `StoreFullError`. At about 1.5 KB a session the default stays
-   * below the heap that Node takes on a machine of 4 GB.
+   * The maximum number of session records across all partitions, including ended ones that are
+   * still retained. At the limit, `create` rejects with `StoreFullError`. At about 1.5 KB per
+   * session, the default fits Node's default heap on a machine with 4 GB.
    *
    * @default 1_000_000
    */
   readonly sessionsMax?: number;
   /**
-   * Remembered requests of each partition; above it the oldest are forgotten
-   * before their ten minutes are over.
+   * The maximum number of idempotency records per partition. Above it, the oldest are dropped
+   * before their ten minutes have passed.
    *
    * @default 100_000
    */
   readonly requestsMax?: number;
-  /** Time between two rounds of the reaper, in ms, ± 20 %. 0: it never runs. @default 1_000 */
+  /**
+   * The interval between reaper rounds, in ms, with ±20 % jitter. 0 disables the reaper. @default
+   * 1_000
+   */
   readonly reapIntervalMs?: number;
 }
 
-/** The things that only a test does to a store. */
+/** Operations on the memory store that are only for tests. */
 interface MemoryStoreControl {
-  /** Loses the newest events of a partition's log and opens a new generation. */
+  /** Simulates a failover by dropping a partition's newest events and starting a new generation. */
   openGeneration(partition: number, change: { readonly lostEvents: number }): void;
-  /** Reads the digest of a session's recovery token, which no operation shows. */
+  /** Returns the digest of a session's recovery token, which no regular operation exposes. */
   recoveryDigest(sessionId: string): string | undefined;
 }
 
@@ -90,10 +93,13 @@ export interface MemoryStore extends Store {
   readonly control: MemoryStoreControl;
 }
 
-/** Sessions that one round of the reaper looks at in each partition. */
+/** The maximum number of sessions that one reaper round checks in each partition. */
 const REAP_BATCH = 500;
 
-/** Makes an empty store. It answers at once; `start` only starts its reaper. */
+/**
+ * Creates an empty memory store. It is usable immediately; `start` only starts the reaper and the
+ * sweeper.
+ */
 export function createMemoryStore(options: MemoryStoreOptions): MemoryStore {
   return new ProcessStore(options);
 }
@@ -318,7 +324,10 @@ class ProcessStore implements MemoryStore {
     return await Promise.resolve(work());
   }
 
-  /** Tells the listeners once the step that appended is over, once for all its events. */
+  /**
+   * Notifies the listeners after the current step has finished, once for all events that it
+   * appended.
+   */
   #notify(partition: number): void {
     if (this.#listeners.isEmpty || this.#notified.has(partition)) {
       return;

@@ -3,7 +3,7 @@ import type { PullResult } from "../revocation-log.js";
 import { runningIncident } from "./partition/held-incident.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
-/** Reads the events after a position, with the head and the incident mode of the same step. */
+/** Reads the events after a position, together with the current head and incident mode. */
 export function pullRevocations(
   partition: MemoryPartition,
   from: Revision | undefined,

@@ -10,18 +10,19 @@ import type { MemoryPartition } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
 import { findLatestRecovered, isRevoked } from "./partition/recovery.js";
 
-/** The most ids of the subject's index that one batch asks for their device. */
+/** The maximum number of the subject's sessions that one batch checks for the device. */
 const DEVICE_SCAN_MAX = 100;
 
-/** The most sessions of the device that one batch ends, so that no step is long. */
+/** The maximum number of sessions that one batch revokes, which keeps each step short. */
 const DEVICE_END_MAX = 10;
 
 /**
- * Ends one batch of a subject's sessions on one device. The head and the instant noted
- * at the first batch bound all of them: a login that happens in between is not what the
- * caller meant to end. A session that is recovered in between is, and its latest recovered session
- * ends. The last batch tells caches to ask anew about the subject: they may hold a session that has
- * ended here by a clock that went ahead.
+ * Revokes one batch of a subject's sessions on one device. Only sessions that existed at the first
+ * batch are affected, so a login during the revocation stays valid. If such a session is recovered
+ * in the meantime, its latest recovered session is revoked.
+ *
+ * The last batch makes caches revalidate the subject's sessions, because they may still hold one
+ * that expired here after a forward clock jump.
  */
 export function revokeDevice(
   partition: MemoryPartition,
@@ -38,7 +39,7 @@ export function revokeDevice(
   }
   const from = known?.progress ?? command.progress ?? begin(partition, nowMs);
   const index = partition.indexOf(keyDigest(command.tenantId, command.subject));
-  // One more than a batch, to know if it is the last.
+  // Read one extra entry to find out whether this is the last batch.
   const found = index?.after(from.after, DEVICE_SCAN_MAX + 1) ?? [];
   let { after, revision, revokedCount } = from;
   let looked = 0;
@@ -97,8 +98,8 @@ function begin(partition: MemoryPartition, nowMs: number): DeviceProgress {
 }
 
 /**
- * True if a session was there at the first batch. Its creation tells, and in the same
- * millisecond the revision it was issued at first.
+ * True if the session existed at the first batch. The creation time decides, and the original issue
+ * revision breaks a tie within the same millisecond.
  */
 function isOlder({ createdAtMs, issuedFirst }: MemoryRecord, from: DeviceProgress): boolean {
   return createdAtMs === from.notedAtMs

@@ -14,8 +14,8 @@ import type { MemoryRecord } from "./partition/memory-record.js";
 import { beginSettling, SETTLE_MAX, settleEnded } from "./settle-sessions.js";
 
 /**
- * Ends many sessions by a cutoff. The exempted session is re-stamped in the same
- * step: stamped later, it would be dead in between.
+ * Revokes a group of sessions with a cutoff. An exempted session is reissued in the same step,
+ * because otherwise it would briefly appear revoked.
  */
 export function revokeScope(
   partition: MemoryPartition,
@@ -55,10 +55,11 @@ export function revokeScope(
     exempt.issued = revision;
   }
   if (index !== undefined) {
-    // Of a subject at once, unless there are too many for one step.
+    // Mark a subject's sessions as revoked now, up to the limit of one step. The sweeper handles
+    // the rest.
     settleEnded(partition, recordsOf(partition, index.after(undefined, SETTLE_MAX)));
   }
-  // The exempted one may be among those that the step has looked at, so it counts here.
+  // `indexed` includes the exempted session, which may have used one of this step's slots.
   if (scope.kind !== "subject" || indexed > SETTLE_MAX) {
     beginSettling(partition);
   }
@@ -118,7 +119,10 @@ function toCutoffScope(scope: RevocationScope): CutoffScope {
   }
 }
 
-/** Bounds the instant to now: one in the future would end sessions that do not exist yet. */
+/**
+ * Caps `createdBeforeMs` at the current time, because a future time would revoke sessions that do
+ * not exist yet.
+ */
 function boundInstant(scope: RevocationScope, nowMs: number): number | undefined {
   return scope.kind === "tenant" && scope.createdBeforeMs !== undefined
     ? Math.min(scope.createdBeforeMs, nowMs)

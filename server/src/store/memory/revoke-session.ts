@@ -6,8 +6,8 @@ import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
 import { latestRecoveredIdOf } from "./partition/recovery.js";
 
 /**
- * Ends one session, also an expired one, which might be recovered otherwise, and in place of one
- * that was recovered its latest recovered session.
+ * Revokes one session. An expired session is revoked too, because it could otherwise be recovered.
+ * If the session has already been recovered, its latest recovered session is revoked instead.
  */
 export function revokeSession(partition: MemoryPartition, command: RevokeCommand): RevokeResult {
   const nowMs = partition.now();

@@ -2,10 +2,10 @@ import type { SettleResult } from "../commands/settle-sessions.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
 
-/** The most sessions that one step looks at, so that no step is long. */
+/** The maximum number of sessions that one sweep step checks, which keeps each step short. */
 export const SETTLE_MAX = 25;
 
-/** Asks for a walk over all sessions. One that is under way looks at them again after its end. */
+/** Requests a sweep over all sessions. If one is already in progress, another follows it. */
 export function beginSettling(partition: MemoryPartition): void {
   const { settling } = partition;
   partition.settling = {
@@ -15,7 +15,7 @@ export function beginSettling(partition: MemoryPartition): void {
   };
 }
 
-/** Writes the ends of some sessions that a cutoff ended. */
+/** Runs one step of the sweep that marks the sessions covered by a cutoff as revoked. */
 export function settleSessions(partition: MemoryPartition, pauseMs: number): SettleResult {
   const { settling } = partition;
   if (settling === undefined) {
@@ -35,7 +35,7 @@ export function settleSessions(partition: MemoryPartition, pauseMs: number): Set
   return { settled, nextInMs: partition.settling === undefined ? undefined : pauseMs };
 }
 
-/** Settles those of some sessions that a cutoff ended; the number of them. */
+/** Marks the records that a cutoff covers as revoked, and returns their number. */
 export function settleEnded(partition: MemoryPartition, records: readonly MemoryRecord[]): number {
   const nowMs = partition.now();
   let settled = 0;

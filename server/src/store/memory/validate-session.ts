@@ -11,10 +11,10 @@ import {
   retainedUntilMs,
 } from "./partition/memory-record.js";
 
-/** A refusal: its outcome and the session's end. */
+/** The fields of a validation result that describe a rejection. */
 type Refusal = Pick<ValidateReply, "outcome" | "end" | "recoverableForMs">;
 
-/** Answers one token. The order of the checks is the contract's. */
+/** Validates one token, with the checks in the order that `ValidateReply` documents. */
 export function validateSession(
   partition: MemoryPartition,
   command: ValidateCommand,
@@ -58,7 +58,10 @@ export function validateSession(
   };
 }
 
-/** Finds the presented token, or the followed family: one that is no more stands as a retired token. */
+/**
+ * Returns the status of the presented token or token family. An outdated family is treated as a
+ * retired token.
+ */
 function standingOf(record: MemoryRecord, command: ValidateCommand, nowMs: number): TokenStanding {
   const { tokenFamily, tokenDigest } = command;
   if (tokenFamily === undefined) return findToken(record.tokens, tokenDigest, nowMs);

@@ -1,7 +1,7 @@
 import { DENIED_BATCH_MAX, type DeniedCall } from "../audit-trail.js";
 import type { RedisLink } from "./link/redis-link.js";
 
-/** Puts calls that were refused into the audit trail. */
+/** Writes denied calls to the audit trail. */
 export async function appendDenied(
   link: RedisLink,
   partition: number,

@@ -127,7 +127,7 @@ function encodeCreate(command: CreateCommand): object {
     device_max: policy.maxSessionsPerDevice,
     device_action: policy.deviceLimitAction,
   };
-  // Not spread into the literal: V8 would add each member after a spread by a slow path.
+  // Use Object.assign, because V8 adds the properties after a spread through a slow path.
   return Object.assign(
     encoded,
     encodeRequest(command.request),
@@ -138,7 +138,10 @@ function encodeCreate(command: CreateCommand): object {
 
 const MODE_LETTERS: Readonly<Record<BindingMode, string>> = { off: "o", warn: "w", enforce: "e" };
 
-/** Encodes the fields that are compared. The device's id is kept always, to revoke by device. */
+/**
+ * Encodes the device fields that the binding policy compares. The device id is always included,
+ * because revocation by device needs it.
+ */
 function encodeBinding({ binding }: SessionPolicy, device: CreateCommand["device"]): object {
   const modes = [binding.ipAddress, binding.userAgent, binding.deviceId];
   const isBound = modes.some((mode) => mode !== "off");

@@ -3,7 +3,7 @@ import type { RedisLink } from "./link/redis-link.js";
 import { decodeRecord } from "./reply/decode-session.js";
 import { ReplyList } from "./reply/reply.js";
 
-/** Hands out the ended sessions that have waited longest. */
+/** Returns the ended sessions that have waited longest to be archived. */
 export async function exportArchive(
   link: RedisLink,
   { partition, exporter, claimMs, limit, waitingMax, written }: ArchiveStep,

@@ -5,7 +5,7 @@ import type { RedisLink } from "./link/redis-link.js";
 import { decodeRecord, encodeState } from "./reply/decode-session.js";
 import { ReplyList } from "./reply/reply.js";
 
-/** Looks at some sessions of a partition for those that match. */
+/** Runs one step of a search for matching sessions in a partition. */
 export async function findSessions(link: RedisLink, query: FindQuery): Promise<FindStep> {
   const { partition, filter, after, most } = query;
   const { tenantId, state, createdBeforeMs, factsWith } = filter;

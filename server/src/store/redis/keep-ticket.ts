@@ -2,7 +2,10 @@ import type { ImportMappingCommand } from "../commands/keep-ticket.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { toBytes } from "./reply/reply.js";
 
-/** Reads an import mapping, writes one that is missing, and keeps it for longer. */
+/**
+ * Reads an import mapping. Depending on the command, it also creates a missing one or extends its
+ * lifetime.
+ */
 export async function keepTicket(
   link: RedisLink,
   { partition, ticket, keepMs, sessionId }: ImportMappingCommand,

@@ -7,8 +7,8 @@ import { decodeRecord } from "./reply/decode-session.js";
 import { ReplyList } from "./reply/reply.js";
 
 /**
- * Reads one page of a subject's live sessions, a few in each step. It looks at no more ids than
- * it may return.
+ * Reads one page of a subject's live sessions, a few per script call. It checks at most `limit`
+ * ids, so a page may be short.
  */
 export async function listSessions(link: RedisLink, query: ListQuery): Promise<ListPage> {
   const records: SessionRecord[] = [];

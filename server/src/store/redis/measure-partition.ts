@@ -5,7 +5,7 @@ import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-measure.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { readCounts, ReplyList } from "./reply/reply.js";
 
-/** Measures every partition; one that does not answer is missing. */
+/** Returns the size of every partition, omitting those that cannot be read. */
 export async function measurePartitions(link: RedisLink): Promise<readonly PartitionSize[]> {
   const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
   const answers = await Promise.allSettled(

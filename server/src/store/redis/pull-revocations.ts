@@ -7,45 +7,57 @@ import type { RedisLink } from "./link/redis-link.js";
 import { decodeEvents } from "./reply/decode-event.js";
 import { decodeRevision, ReplyList, toNumber } from "./reply/reply.js";
 
-/** A pull of one partition, by a replica. */
+/** The arguments of a pull, which is one read of a partition's revocation log. */
 export interface PullCommand {
   readonly partition: number;
-  /** Undefined asks for the head alone. */
+  /** The revision after which to read events. If undefined, only the head is returned. */
   readonly from: Revision | undefined;
   readonly limit: number;
-  /** The staleness bound that the replica grants, in ms. */
+  /** The staleness bound that this instance grants to clients, in ms. */
   readonly leaseMaxMs: number;
-  /** The name for the data where it has none. Given where the partition keeps the name. */
+  /**
+   * The deployment id to store if Redis has none yet. It is set only for the partition that holds
+   * the id.
+   */
   readonly deploymentId: string | undefined;
-  /** Given by a replica that has not followed the log, and looks for one that has. */
+  /**
+   * Set if this instance has not read the log recently, and needs a witness to rule out a restore.
+   */
   readonly search: WitnessSearch | undefined;
 }
 
-/** The search of a replica for one that has followed the log: lib/witness.lua. */
+/**
+ * The state of a search for a witness: another instance that has read the log continuously and
+ * would have noticed a restore. See lib/witness.lua.
+ */
 export interface WitnessSearch {
-  /** The number that the last answer gave it; 0 at first. */
+  /** The request number from the previous reply, or 0 on the first attempt. */
   readonly asked: number;
-  /** True if it has waited long enough. */
+  /** True once the instance has stopped waiting for a witness. */
   readonly alone: boolean;
 }
 
-/** The result of a pull, and the name of the data where the pull brought one for it. */
+/** The result of a successful pull, with the stored deployment id if the command included one. */
 interface Pulled {
   readonly kind: "pulled";
   readonly result: PullResult;
   readonly deploymentId: string;
-  /** The word for what there is to tell of the history, as the header of pull_revocations has it. */
+  /**
+   * The change that the pull detected in the log, such as "restored", or an empty string. The
+   * header of `pull_revocations.lua` lists the values.
+   */
   readonly found: string;
 }
 
-/** Nothing was read: no replica has answered the search yet. */
+/** The pull returned no events because no witness has responded yet. */
 interface Unwitnessed {
   readonly kind: "unwitnessed";
   readonly asked: number;
 }
 
 /**
- * Reads the head of the log and the events after a position, whether the partition is open or not.
+ * Reads the head of the log and the events after a revision. It also works while the partition is
+ * closed.
  */
 export async function pullRevocations(
   link: RedisLink,
@@ -123,7 +135,7 @@ function parseVerdict(text: string): ResumeVerdict {
   return verdict;
 }
 
-/** Decodes the incident mode; undefined where none is running. */
+/** Decodes the incident mode. Returns undefined if none is active. */
 function decodeIncident(text: string): IncidentMode | undefined {
   const [left = "", staleness = "", caching, creating] = text.split(" ");
   return left === ""

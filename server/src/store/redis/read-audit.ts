@@ -17,7 +17,7 @@ import { decodeRevision, readJsonFields, ReplyList, toNumber } from "./reply/rep
 
 const FIRST_OFFSET = { atMs: 0, order: 0 };
 
-/** The digits before the fields of an entry: its chain. */
+/** The length of the chain hash that precedes an entry's fields. */
 const CHAIN_LENGTH = 40;
 
 /** Reads entries of the audit trail, newest first. */
@@ -35,7 +35,7 @@ export async function readAudit(link: RedisLink, query: AuditQuery): Promise<Aud
         since: encodeOffset({ atMs: sinceMs, order: 0 }),
         limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
         look: Math.min(Math.max(look, 1), AUDIT_SCAN_MAX),
-        // An empty text is no text: absent in JSON.
+        // An empty filter value matches everything, so it is omitted from the JSON.
         tenant: filter?.tenantId === "" ? undefined : filter?.tenantId,
         subject: filter?.subject === "" ? undefined : filter?.subject,
         session: filter?.sessionId === "" ? undefined : filter?.sessionId,
@@ -51,7 +51,7 @@ export async function readAudit(link: RedisLink, query: AuditQuery): Promise<Aud
   };
 }
 
-/** Hands out the oldest entries that were not written out yet. */
+/** Returns the oldest audit entries that have not been exported yet. */
 export async function exportAudit(
   link: RedisLink,
   { partition, stream, exporter, claimMs, limit, written }: ExportStep,
@@ -102,7 +102,7 @@ function toLegacyId({ atMs, order }: AuditOffset): string {
   return `${atMs}-${Math.max(0, order - ORDERS_PER_MS)}`;
 }
 
-/** Reads the places and entries that follow the first two items of a reply. */
+/** Decodes the offsets and entries that follow the first two items of a reply. */
 function decodeEntries(partition: number, list: ReplyList): readonly AuditEntry[] {
   const count = (list.length - 2) / 2;
   return Array.from({ length: count }, (_, index) =>

@@ -6,7 +6,7 @@ import {
 import type { RedisLink } from "./link/redis-link.js";
 import { readCounts, ReplyList } from "./reply/reply.js";
 
-/** Reads the counts of some days. */
+/** Reads the daily statistics of one partition. */
 export async function readStatistics(
   link: RedisLink,
   { partition, tenantId, firstDay, days }: StatisticsQuery,

@@ -1,6 +1,6 @@
 import type { RedisLink } from "./link/redis-link.js";
 
-/** Deletes records whose retention is over. */
+/** Deletes records whose retention period has ended. */
 export async function reapSessions(
   link: RedisLink,
   partition: number,

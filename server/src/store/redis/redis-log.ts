@@ -13,50 +13,53 @@ import type { RedisConnections } from "./link/redis-connections.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.js";
 
-/** The partition whose head names the deployment. */
+/** The partition that stores the deployment id. */
 const NAMING_PARTITION = 0;
 
 /**
- * The waits of a replica for one that has followed the log, in ms. It answers within its pull
- * interval, if it lives; without one a replica that starts serves that much later.
+ * The delays between polls for a witness (see `RedisLog`), in ms. A running instance responds
+ * within its pull interval. If none is running, their sum delays the first request after startup.
  */
 const WITNESS_WAITS_MS = [10, 20, 40, 80, 120, 130];
 
-/** The longest wait of the connection for revocations for the other before it opens a partition, in ms. */
+/**
+ * The longest time that the `revocations` connection waits for the `calls` connection before it
+ * opens a partition, in ms.
+ */
 const CALLS_FIRST_MS = 200;
 
-/** The revocations under way above which none brings a pull of its own: that is a storm. */
+/** With more concurrent revocations than this, a revocation no longer triggers its own pull. */
 const NOTIFYING_MAX = 4;
 
-/** The parts of the log. */
+/** The options of `RedisLog`. */
 interface LogOptions {
   readonly connections: RedisConnections;
-  /** The staleness bound that this replica grants, in ms. */
+  /** The staleness bound that this instance grants to clients, in ms. */
   readonly leaseMaxMs: number;
   readonly clock: Clock;
-  /** Told what pulls find out about the history. */
+  /** Logs the restores and data losses that pulls detect. */
   readonly report: HistoryReport;
-  /** False where there are no notifications, and timers find new events. */
+  /** False if Pub/Sub notifications are off, so that only polling finds new events. */
   readonly pubSub: boolean;
-  /** In place of `CALLS_FIRST_MS`. */
+  /** Overrides `CALLS_FIRST_MS`. */
   readonly callsFirstMs: number | undefined;
 }
 
 /**
- * The revocation log in Redis, one stream a partition, read by one script.
+ * The revocation log in Redis. Each partition has one stream, which a "pull" reads with one script.
  *
- * Every pull also writes the staleness bound that this replica grants, so that it is in
- * the data before any client was promised it. And it keeps the deployment's name: after
- * a FLUSHALL it writes back the name under which everybody holds positions, unless a
- * replica that knew none was quicker.
+ * Every pull also stores this instance's staleness bound, so that Redis has it before any client is
+ * granted it. A pull also maintains the deployment id. After a FLUSHALL, it writes back the id that
+ * clients' positions refer to, unless a newly started instance has stored its own first.
  *
- * A replica that has not followed the log for L, because it starts or was cut off, cannot
- * tell if older data has taken its place: clients may be ahead of what it finds, and would
- * go on with a gap once the log has grown past them. So it looks for a replica that has
- * followed, and where none answers it opens a generation, from which every position is judged.
+ * An instance that has not read the log for the staleness bound L, because it has just started or
+ * was cut off, cannot detect a restore. Clients may be ahead of the restored log, and would miss
+ * events once it has grown past their position. The instance therefore asks for a witness: another
+ * instance that has read the log continuously. If none responds, it starts a new generation,
+ * against which every client's position is checked.
  *
- * Pulls go on whether or not anybody calls. So they look after the connection for calls as well: they
- * see if it serves, and open what is closed there.
+ * Pulls run even without traffic, so they also monitor the `calls` connection and reopen its closed
+ * partitions.
  */
 export class RedisLog implements RevocationLog {
   readonly #connections: RedisConnections;
@@ -64,9 +67,11 @@ export class RedisLog implements RevocationLog {
   readonly #clock: Clock;
   readonly #report: HistoryReport;
   readonly #pubSub: boolean;
-  /** The instants at which calls were last seen to be served, by partition. */
+  /**
+   * For each partition, the monotonic time at which the `calls` connection was last seen working.
+   */
   readonly #servedAtMs: number[];
-  /** The partitions whose latest events were read when they were opened first. */
+  /** The partitions whose recent events have been loaded for replay, or are being loaded. */
   readonly #recalled = new Set<number>();
   readonly #listeners = new NotificationListeners();
   #deploymentId = randomBase62(22);
@@ -84,15 +89,15 @@ export class RedisLog implements RevocationLog {
       await this.#pull(connections.calls, { partition, from: undefined, limit: 1 });
     });
     connections.revocations.openWith(async (partition) => {
-      // A connection that broke may lead to a successor now, and this one still to the replaced
-      // primary: a revocation there would be lost.
+      // Let the `calls` connection reconnect first. It may reveal a new primary while this
+      // connection still leads to the old one, where a revocation would be lost.
       const endsAtMs = systemClock.monotonicMs() + (callsFirstMs ?? CALLS_FIRST_MS);
       await within(endsAtMs, this.#callsAreOpen(partition, endsAtMs));
       await this.#pull(connections.revocations, { partition, from: undefined, limit: 1 });
     });
   }
 
-  /** Tells for how long calls have not been served, for each partition, in ms. */
+  /** Returns how long each partition has been unable to serve calls, in ms, or 0 if it can. */
   unservedMs(): readonly number[] {
     const nowMs = this.#clock.monotonicMs();
     return this.#servedAtMs.map((servedAtMs, partition) =>
@@ -100,7 +105,9 @@ export class RedisLog implements RevocationLog {
     );
   }
 
-  /** Tells the name of the data as it was read last, also while its partition is away. */
+  /**
+   * Returns the deployment id. Once it has been read, this works even while Redis is unreachable.
+   */
   async deploymentId(): Promise<string> {
     if (!this.#isNamed) {
       await this.#connections.revocations.ready(NAMING_PARTITION);
@@ -131,17 +138,19 @@ export class RedisLog implements RevocationLog {
     return this.#listeners.add(listener);
   }
 
-  /** Tells the listeners that a partition probably has new events. */
+  /** Notifies the listeners that a partition probably has new events. */
   notify(partition: number): void {
     this.#listeners.notify(partition);
   }
 
   /**
-   * Runs a revocation and notifies listeners before its answer. The pull then follows it on the same
-   * connection, and streams have the event when the caller has its OK. Not in a storm: Redis's
-   * own notification causes a pull as well, and two for each revocation would slow it down.
+   * Sends a revocation and notifies the listeners without waiting for its reply. Their pull is then
+   * queued right behind it on the same connection, so watch streams get the event at about the time
+   * that the caller gets its response. This is skipped under heavy revocation load, because Redis's
+   * own notification also triggers a pull, and two pulls per revocation would slow it down.
    *
-   * The events in the revocation's reply are not used: only a pull compares histories.
+   * The events in the revocation's reply are not passed to the streams, because only a pull
+   * verifies that the log is continuous.
    */
   async withNotification<Result>(
     partition: number,
@@ -157,7 +166,10 @@ export class RedisLog implements RevocationLog {
     }
   }
 
-  /** Resolves once the connection for calls is up again, and was pulled there or refused. */
+  /**
+   * Waits until the `calls` connection has reconnected and its attempt to open the partition has
+   * succeeded or failed.
+   */
   async #callsAreOpen(partition: number, endsAtMs: number): Promise<void> {
     const { calls } = this.#connections;
     while (!calls.isConnected && systemClock.monotonicMs() < endsAtMs) await sleep(5);
@@ -174,7 +186,10 @@ export class RedisLog implements RevocationLog {
     );
   }
 
-  /** Reads what was revoked before this replica came, once, while nobody waits for it. */
+  /**
+   * Loads the revocations from before this instance started, once per partition and in the
+   * background.
+   */
   #recall(partition: number): void {
     if (this.#recalled.has(partition)) return;
     this.#recalled.add(partition);
@@ -189,13 +204,14 @@ export class RedisLog implements RevocationLog {
     if (events.length > 0) knowledge.noteSource(head.partition, head.generation);
   }
 
-  /** Pulls, once it is known whose history this is. */
+  /** Pulls a partition. If necessary, it first waits for a witness and replays lost events. */
   async #pull(
     link: RedisLink,
     place: Pick<PullCommand, "partition" | "from" | "limit">,
   ): Promise<PullResult> {
     const isNaming = place.partition === NAMING_PARTITION;
-    // Also after a process stood still: its connection may have lived on.
+    // Check by elapsed time, because a paused process can miss a restore without losing its
+    // connection.
     const isFollowed = link.knowledge.isFollowed(place.partition, this.#leaseMaxMs);
     let search: WitnessSearch | undefined = isFollowed ? undefined : { asked: 0, alone: false };
     for (let wait = 0; ; wait += 1) {
@@ -215,7 +231,8 @@ export class RedisLog implements RevocationLog {
         }
         if (link === this.#connections.revocations) this.#remember(pulled.result);
         if (link.knowledge.events.isHeldBy(pulled.result.head)) return pulled.result;
-        // Nothing is read from a history that lacks what this replica remembers.
+        // The log may lack events that this instance remembers. Replay them and pull again before
+        // returning a result.
         this.#report.noteReassertion(await reassertEvents(link, place.partition));
         search = undefined;
         continue;

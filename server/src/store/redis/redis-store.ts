@@ -53,13 +53,13 @@ import { updateSession } from "./update-session.js";
 import { createValidate } from "./validate-session.js";
 
 /*
- * The store of production. Every operation is one script in `server/lua/`, and each
- * script is one atomic step in one partition, so that any number of replicas can share
- * one Redis and hold nothing themselves. The files here make a script's arguments and
- * read its reply; `link/` runs it, and refuses where an answer could be wrong.
+ * The production store. Each operation runs a script from `server/lua/`, and each script is one
+ * atomic step in one partition. Any number of authority instances can therefore share one Redis
+ * without storing sessions themselves. The files in this folder encode a script's arguments and
+ * decode its reply. `link/` runs the script, and fails the call if the reply could be stale.
  *
- * No call waits in a queue of ours. While there is no connection every call fails at
- * once, and the connection comes back by itself.
+ * Calls are not queued while Redis is unreachable. They fail immediately, and the connection is
+ * restored in the background.
  */
 
 /** The options of the Redis store. */
@@ -67,34 +67,48 @@ export interface RedisStoreOptions extends StoreOptions {
   /** `redis[s]://…`, `redis[s]+sentinel://…` or `redis[s]+cluster://…`. */
   readonly url: string;
   readonly clock: Clock;
-  /** Asked before each attempt to connect. @default the URL's password, the system's authorities */
+  /** Called before each connection attempt. @default the URL's password and the system's CAs */
   readonly credentials?: (() => RedisCredentials) | undefined;
-  /** Told of each change of the way to Redis, with its reason. @default nobody */
+  /**
+   * Receives a line with the reason whenever the availability of Redis changes. @default no logging
+   */
   readonly log?: Log;
-  /** True if it starts on a Redis that the doctor refuses, and only warns of it. @default false */
+  /**
+   * If true, an unsafely configured Redis only causes a warning instead of failing `start`.
+   * @default false
+   */
   readonly dangerousRedis?: boolean;
-  /** The beginning of every key, so that deployments can share a Redis. @default "cc:" */
+  /** The prefix of every key, so that deployments can share a Redis. @default "cc:" */
   readonly namespace?: string;
-  /** True if replicas tell each other of new events. Otherwise their timers find it. @default true */
+  /**
+   * If true, instances notify each other of new events through Pub/Sub. Otherwise they rely on
+   * polling. @default true
+   */
   readonly pubSub?: boolean;
   /**
-   * The time for which this replica remembers the log's events, in ms. What a failover loses of
-   * them is replayed. 0: nothing is. @default 300_000
+   * How long this instance remembers events, so that it can replay them after a failover, in ms. 0
+   * disables replay. @default 300_000
    */
   readonly rememberForMs?: number;
-  /** The longest wait of revocations for the connection for calls after a break, in ms. @default 200 */
+  /**
+   * After a disconnect, the longest time that revocations wait for the `calls` connection to
+   * reconnect, in ms. @default 200
+   */
   readonly callsFirstMs?: number;
-  /** Time between two rounds of the reaper, in ms, ± 20 %. 0: it never runs. @default 1_000 */
+  /**
+   * The interval between reaper rounds, in ms, with ±20 % jitter. 0 disables the reaper. @default
+   * 1_000
+   */
   readonly reapIntervalMs?: number;
 }
 
-/** The time that one call of Redis may take unless it is told otherwise, in ms. */
+/** The default timeout of one Redis call, in ms. */
 export const COMMAND_TIMEOUT_MS = 300;
 
-/** Longer than any failover that still lets the promoted Redis serve what it has. */
+/** The default of `rememberForMs`. Five minutes is meant to outlast a failover. */
 const REMEMBER_FOR_MS = 300_000;
 
-/** Makes the store. `start` connects it. */
+/** Creates the Redis store. It does not connect until `start` is called. */
 export function createRedisStore(options: RedisStoreOptions): Store {
   return new RedisStore(options);
 }
@@ -143,7 +157,8 @@ class RedisStore implements Store {
       onDenied: this.#checkRights,
       onReady: () => {
         this.#checkRights();
-        // A running authority never ends for what it finds: its log and a metric tell.
+        // After startup, a failed check is only logged and counted in a metric. It never stops the
+        // authority.
         if (this.#hasStarted) this.#preflight.check().catch(ignore);
       },
       onNodes: () => {
@@ -177,7 +192,8 @@ class RedisStore implements Store {
       createClient: () =>
         createPlainClient(target, { name: "waits", commandTimeoutMs, credentials }),
     });
-    // Without a listener the driver prints errors. It fails as the other connection does.
+    // Without a listener, the driver would print errors. The other connections already log the same
+    // failures.
     this.#subscriber?.on("error", ignore);
     this.sessions = this.#createSessions();
     this.#sweeper = new RevocationSweeper({
@@ -302,7 +318,10 @@ class RedisStore implements Store {
     };
   }
 
-  /** Listens on a connection of its own. If it breaks, notifications are lost, and never an event. */
+  /**
+   * Subscribes to Pub/Sub on a dedicated connection. If it breaks, events are only delayed, because
+   * polling still finds them.
+   */
   #subscribe(): void {
     const subscriber = this.#subscriber;
     if (subscriber === undefined) {
@@ -343,12 +362,12 @@ class RedisStore implements Store {
     }
     await this.#connections.prepare();
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
-      // One that cannot be reaped, because its slot is being moved, does not keep the others.
+      // A failure in one partition, such as a moving slot, must not stop the reaping of the others.
       await reapRound(this.sessions, partition).catch(ignore);
     }
   }
 }
 
 function ignore(): void {
-  // A failure that shows elsewhere, or that nothing depends on.
+  // These failures are either reported elsewhere or harmless.
 }

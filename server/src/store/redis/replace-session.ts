@@ -5,7 +5,7 @@ import type { RedisLink } from "./link/redis-link.js";
 import { decodeEnd, parseOutcome } from "./reply/decode-session.js";
 import { decodeRevision } from "./reply/reply.js";
 
-/** Ends a live session because another took over from it. */
+/** Ends a live session because another session replaces it. */
 export async function replaceSession(
   link: RedisLink,
   command: ReplaceCommand,

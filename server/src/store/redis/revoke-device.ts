@@ -9,7 +9,7 @@ import { encodeCause, encodeRequest, mutate, unexpected } from "./link/mutation.
 import type { RedisLink } from "./link/redis-link.js";
 import { decodeRevision, encodeRevision, type ReplyList } from "./reply/reply.js";
 
-/** Ends one batch of a subject's sessions on one device. */
+/** Revokes one batch of a subject's sessions on one device. */
 export async function revokeDevice(
   link: RedisLink,
   command: RevokeDeviceCommand,

@@ -4,7 +4,7 @@ import { encodeCause, encodeRequest, encodeScope, mutate, unexpected } from "./l
 import type { RedisLink } from "./link/redis-link.js";
 import { decodeRevision } from "./reply/reply.js";
 
-/** Ends many sessions by a cutoff. */
+/** Revokes a group of sessions with a single cutoff event. */
 export async function revokeScope(
   link: RedisLink,
   command: RevokeScopeCommand,

@@ -11,7 +11,7 @@ import {
 import type { RedisLink } from "./link/redis-link.js";
 import { decodeRevision } from "./reply/reply.js";
 
-/** Ends one session. */
+/** Revokes one session. */
 export async function revokeSession(
   link: RedisLink,
   command: RevokeCommand,

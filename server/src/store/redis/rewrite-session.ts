@@ -5,7 +5,7 @@ import type { RedisLink } from "./link/redis-link.js";
 import { packHistory } from "./reply/packed-history.js";
 import { ReplyList } from "./reply/reply.js";
 
-/** Replaces the bytes of a session's facts and history. */
+/** Replaces a session's stored data and its earlier versions, for example after re-encryption. */
 export async function rewriteSession(
   link: RedisLink,
   { sessionId, expectedVersion, facts, history }: RewriteCommand,

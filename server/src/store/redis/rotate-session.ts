@@ -12,7 +12,7 @@ import type { RedisLink } from "./link/redis-link.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./reply/decode-session.js";
 import { decodeRevision, type ReplyList } from "./reply/reply.js";
 
-/** Installs a successor token, or hands out the one that was installed. */
+/** Replaces a session's token, or returns the result of the rotation that already replaced it. */
 export async function rotateSession(
   link: RedisLink,
   command: RotateCommand,

@@ -2,7 +2,7 @@ import type { SettleResult } from "../commands/settle-sessions.js";
 import { mutate } from "./link/mutation.js";
 import type { RedisLink } from "./link/redis-link.js";
 
-/** Writes the ends of some sessions that a cutoff ended. */
+/** Runs one step of the sweep that marks the sessions covered by a cutoff as revoked. */
 export async function settleSessions(
   link: RedisLink,
   partition: number,

@@ -5,15 +5,15 @@ import type { RedisLink } from "./link/redis-link.js";
 import { decodeOutcome } from "./reply/decode-session.js";
 import { toBytes } from "./reply/reply.js";
 
-/** Uses of sessions of one partition. */
+/** A batch of touches for sessions in one partition. */
 interface TouchCall {
   readonly partition: number;
   readonly uses: readonly SessionUse[];
-  /** The tenants whose sessions are found; undefined: all. */
+  /** If set, sessions of other tenants are reported as not found. */
   readonly tenantIds: readonly string[] | undefined;
 }
 
-/** Records uses that caches answered, a few in each step. */
+/** Records the activity that clients reported for cache hits, a few sessions per script call. */
 export async function touchSessions(
   link: RedisLink,
   { uses, ...call }: TouchCall,
@@ -36,7 +36,7 @@ async function touchStep(
     ],
     args: [
       uses.map(({ tokenDigest }) => tokenDigest).join(""),
-      // A list of none begins with what is no digest: it must not look like "any".
+      // The leading "-" keeps an empty tenant list from being read as "any tenant".
       tenantIds === undefined ? "" : ["-", ...tenantIds.map(keys.tenant)].join(" "),
       ...uses.map(({ idleForMs, tenantId }) => {
         const ageMs = Math.max(0, Math.trunc(idleForMs));

@@ -6,7 +6,7 @@ import type { RedisLink } from "./link/redis-link.js";
 import { decodeRecord } from "./reply/decode-session.js";
 import { decodeRevision } from "./reply/reply.js";
 
-/** Replaces the facts of a live session. */
+/** Replaces the data of a live session. */
 export async function updateSession(
   link: RedisLink,
   command: UpdateCommand,

@@ -11,16 +11,17 @@ import { PackedReader } from "./reply/packed.js";
 import { encodeRevision, type Reply, ReplyList } from "./reply/reply.js";
 
 /*
- * Answers tokens. This is the hot path: only the digests of token, tenant and clients
- * go to Redis. The rest of what a request may ask is rare, so it goes as JSON and is
- * absent otherwise.
+ * Validates tokens in Redis. This is the hot path, so a typical request sends only the digests of
+ * the token and the tenant, and the touch flag. Less common options are sent as JSON, and only if
+ * present.
  *
- * The requests of one partition and one turn of the event loop share a script call, whoever
- * asked them. None joins a call that was sent, and equal tokens are not merged: every answer is
- * read after its request came, so it knows every revocation that was confirmed before (R1).
+ * Validations for the same partition in the same event loop turn are batched into one script call,
+ * regardless of their caller. A request never joins a batch that was already sent, and identical
+ * tokens are not deduplicated. Every result is therefore read after its request arrived, and
+ * reflects all revocations that were confirmed before then (R1).
  */
 
-/** A command, and the ways to tell its caller. */
+/** A validation that waits for its batch, with the callbacks of its promise. */
 interface QueuedValidation {
   readonly command: ValidateCommand;
   readonly traces: readonly CallTrace[];
@@ -30,10 +31,10 @@ interface QueuedValidation {
 
 const DIGEST_CHARS = 64;
 
-/** A digest that no token has. */
+/** A placeholder digest that matches no token. */
 const NO_TOKEN = "0".repeat(DIGEST_CHARS);
 
-/** Makes the function that answers one token. */
+/** Returns the store's `validate` function, which batches the calls of one event loop turn. */
 export function createValidate(
   link: RedisLink,
 ): (command: ValidateCommand) => Promise<ValidateReply> {
@@ -58,7 +59,7 @@ export function createValidate(
     });
 }
 
-/** Runs one script for some requests, and tells each its answer or its error. */
+/** Runs one script for a batch, and resolves or rejects each of its requests. */
 function send(link: RedisLink, partition: number, requests: readonly QueuedValidation[]): void {
   ask(link, partition, requests).catch((error: unknown) => {
     for (const { reject } of requests) reject(error);
@@ -70,8 +71,8 @@ async function ask(
   partition: number,
   requests: readonly QueuedValidation[],
 ): Promise<void> {
-  // A corrupt record stops the script for all. So does a key that a moving slot lacks, also that of
-  // a made-up token. Asked one by one, each hurts only itself.
+  // One corrupt record fails the whole batch. So does one missing key during a slot migration, even
+  // for a forged token. Resending the requests individually limits the failure to that request.
   function splitAtError(code: string): Promise<Reply> | undefined {
     const mayBeOfOne = code === "TRYAGAIN" || !isRefusal(code);
     return requests.length > 1 && mayBeOfOne ? Promise.resolve(null) : undefined;
@@ -120,14 +121,17 @@ function toCall(
   return { partition, attempt: "validate a token", weight, isShared: weight > 1, keys, args };
 }
 
-/** Returns 64 characters, also where no token is presented: fewer would shift the requests of others. */
+/**
+ * Always returns 64 characters, even without a token, because a shorter value would misalign the
+ * other requests in the batch.
+ */
 function digestOf({ tokenDigest }: ValidateCommand): string {
   return tokenDigest.length === DIGEST_CHARS ? tokenDigest : NO_TOKEN;
 }
 
 function toOptions(partition: number, command: ValidateCommand): object | undefined {
   const { audienceClientIds, binding, requirements, tenantId, tokenFamily } = command;
-  // A revision of another partition says nothing here.
+  // A revision from another partition cannot be compared with this log, so ignore it.
   const revision = command.minRevision?.partition === partition ? command.minRevision : undefined;
   if (
     revision === undefined &&
@@ -165,7 +169,7 @@ function toOptions(partition: number, command: ValidateCommand): object | undefi
   };
 }
 
-// The codes of lib/answer.lua.
+// These codes and flags must match lib/answer.lua.
 const BEHIND = 255;
 const FLAG_AUTHENTICATED = 1;
 const FLAG_GRACE = 2;
@@ -179,7 +183,10 @@ const WARNINGS: readonly (readonly [flag: number, field: BindingField])[] = [
   [32, "device_id"],
 ];
 
-/** Decodes the answer for one token. Throws where the log ends before what the caller has seen. */
+/**
+ * Decodes the result for one token. Throws `StoreBehindError` if the log has not reached the
+ * request's `minRevision`.
+ */
 function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply {
   const reader = new PackedReader(packed);
   const code = reader.byte();

@@ -5,10 +5,10 @@ import {
   strongerCutoff,
 } from "../../../session/rules/cutoff.js";
 
-/** Cutoffs of single clients that one tenant may have at a time. */
+/** The maximum number of active cutoffs by client id that one tenant may have. */
 export const CLIENT_CUTOFFS_MAX = 1_000;
 
-/** The key digests by which cutoffs cover a session. */
+/** The digests of a session's subject, tenant and client id, by which its cutoffs are looked up. */
 interface CutoffKeys {
   /** Undefined for an anonymous session: no subject cutoff covers it. */
   readonly subjectKey: string | undefined;
@@ -16,7 +16,7 @@ interface CutoffKeys {
   readonly clientKey: string;
 }
 
-/** The subject, tenant or client that a cutoff covers, or all. */
+/** The scope of a cutoff: one subject, one tenant, one client id, or all sessions. */
 export type CutoffScope =
   | { readonly kind: "subject"; readonly subjectKey: string }
   | { readonly kind: "tenant"; readonly tenantKey: string }
@@ -24,23 +24,23 @@ export type CutoffScope =
   | { readonly kind: "all" };
 
 /**
- * The cutoffs in force in one partition. Each scope may have two, by revision and by
- * instant: neither tells what the other covers.
+ * The active cutoffs of one partition. A scope can have one cutoff by revision and one by creation
+ * time, because neither implies the other.
  */
 export class CutoffTable {
   readonly #cutoffs = new Map<string, Cutoff>();
   readonly #clientFields = new Map<string, Set<string>>();
 
   /**
-   * The number of cutoffs in force.
+   * The number of active cutoffs.
    *
-   * @internal A test sees by it that none is kept for nothing.
+   * @internal Tests use it to check that obsolete cutoffs are dropped.
    */
   get size(): number {
     return this.#cutoffs.size;
   }
 
-  /** Finds the first cutoff that ended the session; undefined where none covers it. */
+  /** Returns the earliest cutoff that covers the session, or undefined if none does. */
   find(keys: CutoffKeys, session: IssuedSession): Cutoff | undefined {
     const inForce = fieldsCovering(keys)
       .map((field) => this.#cutoffs.get(field))
@@ -54,7 +54,7 @@ export class CutoffTable {
     return cutoff !== undefined && firstCutoff([cutoff], session) !== undefined;
   }
 
-  /** True if the scope's tenant has room for its cutoff. */
+  /** False if the cutoff would exceed the tenant's limit of `CLIENT_CUTOFFS_MAX`. */
   hasRoomFor(scope: CutoffScope, isInstant: boolean): boolean {
     if (scope.kind !== "client") {
       return true;
@@ -67,7 +67,7 @@ export class CutoffTable {
     );
   }
 
-  /** Puts a cutoff in force, unless a stronger one of the same scope and kind is. */
+  /** Stores a cutoff, unless a stronger one of the same scope and kind exists. */
   raise(scope: CutoffScope, cutoff: Omit<Cutoff, "canExempt">): void {
     const field = fieldOf(scope, cutoff.createdBeforeMs !== undefined);
     const added = { ...cutoff, canExempt: scope.kind === "subject" };
@@ -78,14 +78,14 @@ export class CutoffTable {
     }
   }
 
-  /** Drops a subject's cutoff, when the last id has left its index. */
+  /** Drops a subject's cutoff. It is called when the subject's index becomes empty. */
   dropSubject(subjectKey: string): void {
     this.#cutoffs.delete(fieldOf({ kind: "subject", subjectKey }, false));
   }
 
   /**
-   * Drops the cutoffs of more than one subject that were set before an instant: nothing they cover
-   * is left.
+   * Drops the tenant, client and global cutoffs that were set before `instantMs`. The caller
+   * ensures that no session covered by them remains.
    */
   dropSetBefore(instantMs: number): void {
     for (const [field, cutoff] of this.#cutoffs) {

@@ -4,15 +4,18 @@ import { decideResume, type Fork } from "../../../session/rules/resume.js";
 import { PULL_MAX, type PullResult } from "../../revocation-log.js";
 
 /**
- * The most forks that are remembered. A log that changes its history more often than this
- * within its retention answers the oldest positions with "too old".
+ * The maximum number of remembered forks (changes of generation). Positions in older generations
+ * get the verdict "too-old".
  */
 const FORKS_MAX = 16;
 
-/** An event before it has its place. `cutoff` is true if that place will be a cutoff. */
+/** An event that has no revision yet. If `cutoff` is true, its revision also becomes its cutoff. */
 export type NewEvent = Omit<RevocationEvent, "revision" | "cutoff"> & { readonly cutoff: boolean };
 
-/** The revocation log of one partition: dense sequences, bounded, resumable over forks. */
+/**
+ * The revocation log of one partition. Its length is bounded, its sequence numbers have no gaps,
+ * and readers can resume across generations.
+ */
 export class MemoryLog {
   readonly #partition: number;
   readonly #retention: number;
@@ -28,7 +31,7 @@ export class MemoryLog {
     this.#trimmedThrough = start;
   }
 
-  /** The newest place. After a change of history there is no event at it. */
+  /** The newest revision. Right after a new generation starts, no event has this revision. */
   get head(): Revision {
     return this.#head;
   }
@@ -38,7 +41,7 @@ export class MemoryLog {
     return this.#events.length;
   }
 
-  /** Adds an event at the next place and returns the place. */
+  /** Appends an event and returns its revision. */
   append({ cutoff, ...event }: NewEvent): Revision {
     const revision = { ...this.#head, sequence: this.#head.sequence + 1 };
     this.#head = revision;
@@ -49,7 +52,9 @@ export class MemoryLog {
     return revision;
   }
 
-  /** Reads the events after a position, or tells the reason that they cannot be read. */
+  /**
+   * Reads the events after a position, or returns a verdict that explains why they cannot be read.
+   */
   pull(from: Revision | undefined, limit: number): PullResult {
     const head = this.#head;
     const verdict = from === undefined ? "continue" : this.#decide(from);
@@ -64,8 +69,7 @@ export class MemoryLog {
   }
 
   /**
-   * Changes history: the newest `lostEvents` of this generation never happened,
-   * and a new generation begins after the others.
+   * Drops the newest `lostEvents` events of the current generation, and starts a new generation.
    */
   fork(generation: number, lostEvents: number): void {
     const retained = this.#events.length - this.#indexAfter({ ...this.#head, sequence: 0 });
@@ -89,7 +93,10 @@ export class MemoryLog {
     });
   }
 
-  /** Finds the first event after a position, by halves: a reader may lag by thousands. */
+  /**
+   * Finds the first event after a position. It uses binary search, because a reader may be
+   * thousands of events behind.
+   */
   #indexAfter(position: Revision): number {
     let low = 0;
     let high = this.#events.length;

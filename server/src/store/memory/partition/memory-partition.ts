@@ -37,14 +37,20 @@ interface PartitionOptions {
   readonly onAppend: (partition: number) => void;
 }
 
-/** A walk over the sessions. `again` is true where another cutoff came after it had begun. */
+/**
+ * The state of a sweep over all sessions. `again` is true if another cutoff arrived after the sweep
+ * began.
+ */
 interface Settling {
   readonly walk: Iterator<MemoryRecord>;
   readonly hasBegun: boolean;
   readonly again: boolean;
 }
 
-/** The end of a session, with the ids of its event and of its successor. */
+/**
+ * The details of a revocation, with its event id and the id of any session that replaces the
+ * revoked one.
+ */
 interface Ending {
   readonly end: SessionEnd;
   readonly eventId: string;
@@ -54,12 +60,12 @@ interface Ending {
 }
 
 /**
- * The data of one partition, with the steps that keep it consistent: an end is never
- * written without its event, an id leaves its index only with its end or its record,
- * and a subject's cutoff goes only with the subject's last id.
+ * The data of one partition, with the methods that maintain three invariants. A revocation is never
+ * recorded without its event. A session leaves its subject's index only when it has ended or is
+ * deleted. A subject's cutoff is dropped only when its index becomes empty.
  *
- * The operations on it are functions of their own, in the folder above. Each runs to
- * its end without waiting for anything, and so is atomic in one process.
+ * The store's operations are separate functions in the parent folder. Each is synchronous, and
+ * therefore atomic within the process.
  */
 export class MemoryPartition {
   readonly partition: number;
@@ -74,11 +80,14 @@ export class MemoryPartition {
   readonly statistics = new MemoryStatistics(this.counts);
   readonly archive = new MemoryArchive();
   readonly leaseMaxMs: number;
-  /** The longest life of any session created here, absolute timeout and recovery window, in ms. */
+  /** The longest absolute timeout plus recovery window of any session created here, in ms. */
   lifeMaxMs = 0;
-  /** The walk over the sessions that settles what cutoffs ended, while something may be left. */
+  /**
+   * The sweep that marks the sessions covered by a cutoff as revoked, or undefined if none is
+   * pending.
+   */
   settling: Settling | undefined;
-  /** The incident mode as it was set last. */
+  /** The most recently set incident mode. */
   incident: HeldIncident = { mode: undefined, rank: 0 };
   readonly #indexes = new Map<string, SubjectIndex>();
   readonly #clock: Clock;
@@ -106,7 +115,7 @@ export class MemoryPartition {
     return nowMs;
   }
 
-  /** The ms by which the partition's time is ahead of the machine's clock. */
+  /** How far the partition's time is ahead of the machine's clock, in ms. */
   get aheadMs(): number {
     return this.now() - this.#clock.wallMs();
   }
@@ -118,7 +127,7 @@ export class MemoryPartition {
     this.#onAppend(this.partition);
   }
 
-  /** Writes a change into the audit trail, where the call that made it is known. */
+  /** Writes a change to the audit trail, unless `origin` is undefined. */
   audited(
     origin: AuditOrigin | undefined,
     entry: Omit<NewAuditEntry, keyof AuditOrigin>,
@@ -129,7 +138,10 @@ export class MemoryPartition {
     }
   }
 
-  /** Judges a session: live, or its end. Where it is revoked and expired, the revocation counts. */
+  /**
+   * Determines whether a session is live, or else how it ended. A revocation takes precedence over
+   * an expiry.
+   */
   judge(record: MemoryRecord, nowMs: number): Verdict {
     if (record.ended !== undefined) {
       return { kind: "dead", ...record.ended };
@@ -145,7 +157,7 @@ export class MemoryPartition {
       : { kind: "dead", ...expiry, revision: undefined, successorId: undefined };
   }
 
-  /** True if the session is live and this token of it current or in grace. */
+  /** True if the session is live and the token is current or within its grace period. */
   isUsable(record: MemoryRecord | undefined, tokenDigest: string, nowMs: number): boolean {
     if (record === undefined || this.judge(record, nowMs).kind === "dead") {
       return false;
@@ -154,19 +166,19 @@ export class MemoryPartition {
     return kind === "current" || kind === "previous";
   }
 
-  /** Shows the record as the contract has it. */
+  /** Converts a record to the `SessionRecord` that the store returns. */
   show(record: MemoryRecord, nowMs: number): SessionRecord {
     return toSessionRecord(record, this.judge(record, nowMs), nowMs);
   }
 
-  /** Appends an event and tells the listeners. */
+  /** Appends an event and notifies the listeners. */
   append(event: NewEvent): Revision {
     const revision = this.log.append(event);
     this.#onAppend(this.partition);
     return revision;
   }
 
-  /** Appends the event of a changed session. */
+  /** Appends a `changed` event, which makes caches revalidate the session. */
   appendChanged(
     record: Pick<MemoryRecord, "sessionId" | "tenantId">,
     change: Pick<NewEvent, "eventId" | "trigger" | "atMs">,
@@ -199,7 +211,10 @@ export class MemoryPartition {
     this.schedule(record, nextDeadlineMs(record));
   }
 
-  /** Revokes one session: its event, its end in the record, its id out of the index. */
+  /**
+   * Revokes one session: appends the event, marks the record as ended, and removes it from the
+   * subject's index.
+   */
   revoke(record: MemoryRecord, { end, eventId, successorId, ...asked }: Ending): Revision {
     const revision = this.append({
       eventId,
@@ -226,8 +241,8 @@ export class MemoryPartition {
   }
 
   /**
-   * Writes an end that has its event already, or an expiry, which has none, and
-   * takes the id out of the index.
+   * Marks a record as ended and removes it from the subject's index. It appends no event, because a
+   * revocation already has one and an expiry needs none.
    */
   settle(record: MemoryRecord, ended: RecordedEnd): void {
     if (record.ended === undefined) this.#conclude(record, ended);
@@ -236,7 +251,7 @@ export class MemoryPartition {
     this.schedule(record, retainedUntilMs(record, ended));
   }
 
-  /** Deletes a record whose end is written. */
+  /** Deletes a record that is already marked as ended. */
   delete(record: MemoryRecord): void {
     this.records.delete(record.sessionId);
     this.queue.delete(record.sessionId);
@@ -244,13 +259,16 @@ export class MemoryPartition {
     this.statistics.reaped += 1;
   }
 
-  /** The number of the next session that is created. */
+  /** Returns the next number in the partition's sequence of created sessions. */
   nextNumber(): number {
     this.#created += 1;
     return this.#created;
   }
 
-  /** Takes an id out of its subject's index, and with the last one the subject's cutoff. */
+  /**
+   * Removes a session from its subject's index. If the index becomes empty, the subject's cutoff is
+   * dropped too.
+   */
   unindex(record: MemoryRecord): void {
     const index = this.indexOf(record.subjectKey);
     if (record.subjectKey === undefined || index === undefined) {
@@ -263,7 +281,7 @@ export class MemoryPartition {
     }
   }
 
-  /** Moves a session towards the end of its subject's index, or puts it there. */
+  /** Moves a session to a later position in its subject's index, or adds it back to the index. */
   reindex(record: MemoryRecord, indexedFrom: number): void {
     const index = this.indexOf(record.subjectKey);
     index?.remove(record);
@@ -271,12 +289,15 @@ export class MemoryPartition {
     index?.add(record);
   }
 
-  /** Finds the index of a subject's sessions; undefined where there are none. */
+  /** Returns the index of a subject's sessions, or undefined if the subject has none. */
   indexOf(subjectKey: string | undefined): SubjectIndex | undefined {
     return subjectKey === undefined ? undefined : this.#indexes.get(subjectKey);
   }
 
-  /** Tells of the first end that a session gets. One that has expired may be revoked later. */
+  /**
+   * Updates the counts, statistics and archive when a session first ends, and audits an expiry. It
+   * does not run again if an expired session is revoked later.
+   */
   #conclude(record: MemoryRecord, ended: RecordedEnd): void {
     const nowMs = this.now();
     this.counts.remove(record.tenantKey, this.cutoffs.isUnderTenant(record, record));
@@ -288,7 +309,7 @@ export class MemoryPartition {
     this.audit.append("expired", { method: "expiry", caller: "", ...entry }, nowMs);
   }
 
-  /** Sets the instant at which the reaper looks at a session next. */
+  /** Sets the time at which the reaper next checks a session. */
   schedule(record: MemoryRecord, atMs: number): void {
     this.queue.set(record.sessionId, atMs);
   }
@@ -303,7 +324,10 @@ export function whose({
   return { tenantId, subject, sessionId };
 }
 
-/** Returns the answer of a session that was revoked: of one that another took over, `rotated`. */
+/**
+ * Returns the validation outcome of a revoked session, which is `rotated` if another session
+ * replaced it.
+ */
 function outcomeOf({ reason }: SessionEnd): "rotated" | "revoked" {
   return reason === "replaced" ? "rotated" : "revoked";
 }

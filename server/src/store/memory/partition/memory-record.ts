@@ -11,7 +11,7 @@ import type { EarlierFacts, SessionRecord } from "../../commands/session-record.
 /** A session as the memory store keeps it. Fields that never change are readonly. */
 export interface MemoryRecord {
   readonly sessionId: string;
-  /** The place of the session among all that were created in the partition, from 1. */
+  /** The session's number in the partition's order of creation, starting at 1. */
   readonly number: number;
   readonly tenantId: string;
   readonly subject: string;
@@ -25,56 +25,66 @@ export interface MemoryRecord {
   readonly touchIntervalMs: number;
   readonly createdAtMs: number;
   readonly absoluteDeadlineMs: number;
-  /** Its place in its subject's index is this and its creation, see `subject-index.ts`. */
+  /**
+   * Together with the creation time, this determines the position in the subject's index. See
+   * `subject-index.ts`.
+   */
   indexedFrom: number;
   facts: Buffer;
-  /** The facts before the last updates, newest first. */
+  /** Earlier versions of the session data, newest first. */
   history: readonly EarlierFacts[];
   checked: CheckedFacts;
   lastSeenAtMs: number;
   updatedAtMs: number;
   version: number;
   recordedUses: number;
-  /** The head when it was created, or the revision of the event that exempted it last. */
+  /**
+   * The head of the log at the session's creation, or the revision of the last cutoff that exempted
+   * it.
+   */
   issued: Revision;
   readonly issuedFirst: Revision;
   tokens: TokenSlots;
-  /** The revision of the last rotation that was not PERIODIC, or of the creation before it. */
+  /** The revision of the last non-periodic rotation, or of the creation if there was none. */
   tokenFamily: Revision;
   recoveryDigest: string | undefined;
-  /** The first of the chain of recovered sessions that this one goes on, where it does. */
+  /** For a recovered session, the id of the original session in its chain of recoveries. */
   chainId: string | undefined;
-  /** On that first one: the newest of the line. */
+  /** On the original session of a chain, the id of the latest recovered session. */
   latestRecoveredId: string | undefined;
-  /** The last PERIODIC rotation, for whoever presents the token it left in grace. */
+  /**
+   * The last periodic rotation, whose result is returned again if the previous token is rotated
+   * during its grace period.
+   */
   handOut: HandOut | undefined;
   ended: RecordedEnd | undefined;
 }
 
-/** A successor that can be handed out again. */
+/** The data that is needed to return a rotation's new token again. */
 export interface HandOut {
   readonly nonce: string;
   readonly successorDigest: string;
   readonly revision: Revision;
 }
 
-/** An end that was written into the record. Nothing takes it out again (S-08). */
+/**
+ * The end of a session as stored in its record. An ended session never becomes live again (S-08).
+ */
 export interface RecordedEnd {
   readonly outcome: ValidationOutcome;
   readonly end: SessionEnd;
-  /** The event that ended it; undefined for an expiry, which has none. */
+  /** The revision of the revocation event, or undefined for an expiry, which has no event. */
   readonly revision: Revision | undefined;
-  /** The session that took over, where one did. */
+  /** The id of the session that replaced this one, if any. */
   readonly successorId: string | undefined;
 }
 
-/** The verdict on a session: live, or dead with its answer and its end. */
+/** Whether a session is live, or else its validation outcome and how it ended. */
 export type Verdict = { readonly kind: "live" } | ({ readonly kind: "dead" } & RecordedEnd);
 
 /**
- * True if a session does not meet a precondition. Then it does not exist (S-28). A record
- * that is gone may have been anybody's, so whoever asks under a precondition is told
- * nothing of it.
+ * True if a session fails a precondition, and must therefore be treated as nonexistent (S-28). A
+ * missing record fails any restriction, because it may have belonged to another tenant or subject.
  */
 export function isForeign(
   record: MemoryRecord | undefined,
@@ -90,7 +100,7 @@ export function isForeign(
   return !isOfTenant || !isTheirs || !isHeld;
 }
 
-/** Shows the record as the contract has it. */
+/** Converts a record to the `SessionRecord` that the store returns. */
 export function toSessionRecord(
   record: MemoryRecord,
   verdict: Verdict,
@@ -114,8 +124,8 @@ export function toSessionRecord(
 }
 
 /**
- * Computes the instant from which on a dead session's record may be deleted: the end of
- * its retention, or of the window in which it can be recovered, if it died by idleness.
+ * Returns the time from which an ended session's record may be deleted. That is the end of the
+ * recovery window for a recoverable idle expiry, and otherwise the end of the retention period.
  */
 export function retainedUntilMs(record: MemoryRecord, dead: RecordedEnd): number {
   const { retentionMs, recoveryWindowMs } = record.policy;
@@ -141,7 +151,7 @@ function stateOf(verdict: Verdict): SessionRecord["state"] {
   return hasExpired ? "expired" : "revoked";
 }
 
-/** Writes a use into the record, where the touch interval since the last one is over. */
+/** Records activity in the session, unless the last touch was written too recently. */
 export function recordUse(record: MemoryRecord, usedAtMs: number): void {
   if (isTouchDue(record, usedAtMs)) {
     record.lastSeenAtMs = usedAtMs;

@@ -2,7 +2,7 @@ import { findDenial, type PermissionQuery } from "../link/permissions.js";
 import { type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
-/** Judges the user that we are to Redis. */
+/** Warns if Coatcheck connects to Redis as the default user. */
 export function judgeUser({ user }: NodeState): Finding {
   if (user === undefined) {
     return ok(
@@ -27,7 +27,7 @@ export async function inspectPermissions(query: PermissionQuery): Promise<Findin
   return (denial.isBlocking ? refuse : warn)("permissions", denial.message);
 }
 
-/** Judges the commands that can stop and crash the server. */
+/** Warns if the DEBUG command is enabled, because it can block or crash Redis. */
 export function judgeDebugCommand({ config }: NodeState): Finding {
   const setting = config?.get("enable-debug-command");
   if (setting === undefined) {

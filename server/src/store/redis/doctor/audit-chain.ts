@@ -1,21 +1,22 @@
 import { createHash } from "node:crypto";
 
-/** One entry as it lies in its trail. */
+/** One audit entry as it is stored in Redis. */
 export interface ChainedEntry {
   readonly place: string;
-  /** The chain, and the fields as JSON. */
+  /** The entry's chain hash, followed by its fields as JSON. */
   readonly text: string;
 }
 
 const CHAIN_LENGTH = 40;
 
 /**
- * Finds the first entry that does not follow from the one before it of the same owner, which is
- * a tenant of a caller: `lua/lib/audit.lua` chains them. The entries are one trail, oldest first.
- * An owner's first entry is taken as it is, because what was before it may have gone rightly.
+ * Finds the first entry whose hash does not follow from the previous entry of the same owner. An
+ * owner is a pair of caller and tenant, and `lua/lib/audit.lua` computes the hashes. `entries` must
+ * be one trail, oldest first. Each owner's first entry is trusted, because its predecessor may have
+ * been deleted legitimately.
  *
- * It finds an entry that was edited, put in, or taken out from between. It cannot find
- * a trail that somebody with write access has chained anew.
+ * This detects an entry that was edited, inserted or removed from the middle. It cannot detect an
+ * attacker with write access who recomputes the whole chain.
  */
 export function findChainBreak(entries: readonly ChainedEntry[]): ChainedEntry | undefined {
   const chains = new Map<string, string>();
@@ -33,7 +34,7 @@ function sha1(text: string): string {
   return createHash("sha1").update(text).digest("hex");
 }
 
-/** Names the owner of an entry; one that cannot be read is nobody's. */
+/** Returns the key of an entry's owner. An unreadable entry gets an empty caller and tenant. */
 function ownerOf(content: string): string {
   const { caller = "", tenant = "" } = readFields(content);
   return JSON.stringify([caller, tenant]);

@@ -7,22 +7,27 @@ import { type ChainedEntry, findChainBreak } from "./audit-chain.js";
 import { type Finding, ok, refuse } from "./finding.js";
 import { inspectLegacyChain } from "./legacy-audit-chain.js";
 
-/** The least that `audit_retention` can be set to. */
+/** The smallest allowed value of `audit_retention`. */
 const AUDIT_RETENTION_MS_MIN = 3_600_000;
-/** The number of places in one instant, as `lua/lib/trail.lua` has it. */
+/** The number of audit offsets per millisecond. It must match `lua/lib/trail.lua`. */
 const OFFSETS_PER_MS = 1_024;
-/** The number of entries, or of owners, that are asked for at once. */
+/**
+ * The number of entries or owners that are read per request. An owner is a pair of caller and
+ * tenant.
+ */
 const CHAIN_PAGE = 1_000;
-/** The pages of one stream whose chain is checked. */
+/** The maximum number of pages per stream whose hash chain is verified. */
 const CHAIN_PAGES_MAX = 40;
 
-/** The trail to judge: of every partition, at this machine's time. */
+/**
+ * The key names of the audit trail, and the clock that decides whether an entry may have expired.
+ */
 interface InspectedTrail {
   readonly keys: KeySpace;
   readonly clock: Clock;
 }
 
-/** Judges the audit trail: each entry has to follow from the one before it (S-45). */
+/** Verifies the hash chain of the audit trail in every partition (S-45). */
 export async function inspectAuditTrail(
   client: Redis | Cluster,
   { keys, clock }: InspectedTrail,
@@ -59,7 +64,10 @@ export async function inspectAuditTrail(
       );
 }
 
-/** True if the newest entry that the head knows of is not there, and too young to have expired. */
+/**
+ * True if the newest entry recorded in the partition's head is missing, although it is too recent
+ * to have expired.
+ */
 async function isGone(
   client: Redis | Cluster,
   key: string,
@@ -71,7 +79,10 @@ async function isGone(
   return (await client.zcount(key, newest, newest)) === 0;
 }
 
-/** Finds an owner whose newest entry is not there, and returns the place of that. */
+/**
+ * Finds an owner (a caller and tenant) whose newest entry is missing, and returns that entry's
+ * offset.
+ */
 async function findMissingEnd(client: Redis | Cluster, key: string): Promise<string | undefined> {
   const callers = await client.zrange(`${key}:c`, 0, "-1");
   const owners: string[] = [];
@@ -83,7 +94,8 @@ async function findMissingEnd(client: Redis | Cluster, key: string): Promise<str
         const places = `${key}:o:${owner}`;
         const end = await client.lindex(places, -1);
         if (end === null || (await client.zcount(key, end, end)) > 0) return undefined;
-        // An entry and its place go together: only where the place is still there is it missing.
+        // An entry and its offset are deleted together, so the entry is missing only if its offset
+        // is still listed.
         return (await client.lindex(places, -1)) === end ? end : undefined;
       }),
     );
@@ -93,7 +105,7 @@ async function findMissingEnd(client: Redis | Cluster, key: string): Promise<str
   return undefined;
 }
 
-/** The newest entries of a trail, oldest first. */
+/** Reads the newest entries of a trail, and returns them oldest first. */
 async function readChain(client: Redis | Cluster, key: string): Promise<readonly ChainedEntry[]> {
   const newestFirst: ChainedEntry[] = [];
   let end = "+inf";

@@ -2,10 +2,13 @@ import { type Finding, ok, refuse, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
 const CLOCK_OFFSET_WARN_MS = 500;
-/** Beyond it a new generation looks made up, and clients are refused. */
+/**
+ * Above this offset, the generation in a client's position can look forged, and the client is
+ * rejected.
+ */
 const CLOCK_OFFSET_REFUSE_MS = 3_600_000;
 
-/** Judges the distance between the node's clock and this machine's. */
+/** Checks the offset between the Redis node's clock and this machine's clock. */
 export function judgeClock({ offsetMs }: NodeState): Finding {
   const distance = Math.abs(offsetMs);
   const direction = offsetMs < 0 ? "behind" : "ahead of";

@@ -1,23 +1,26 @@
-/** A setting or a state of Redis that was looked at, and the judgement of it. */
+/** The result of checking one Redis setting or state. */
 export interface Finding {
-  /** The name of the check, for people who look it up and for scripts. */
+  /** The stable name of the check, as used in the manual and by scripts. */
   readonly check: string;
-  /** `refuse`: revocations would be lost or forgotten. `warn`: it costs or may hurt. */
+  /**
+   * `refuse` means that Redis is unsafe or unusable for sessions. `warn` means a smaller risk or a
+   * waste of resources.
+   */
   readonly level: "ok" | "warn" | "refuse";
   readonly detail: string;
 }
 
-/** Makes a finding that is fine. */
+/** Creates the finding of a passed check. */
 export function ok(check: string, detail: string): Finding {
   return { check, level: "ok", detail };
 }
 
-/** Makes a finding that costs or may hurt. */
+/** Creates a warning about a risk or a waste of resources. */
 export function warn(check: string, detail: string): Finding {
   return { check, level: "warn", detail };
 }
 
-/** Makes a finding with which no session is to be trusted to this Redis. */
+/** Creates a finding that makes this Redis unsafe or unusable for sessions. */
 export function refuse(check: string, detail: string): Finding {
   return { check, level: "refuse", detail };
 }

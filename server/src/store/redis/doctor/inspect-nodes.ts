@@ -10,17 +10,25 @@ import { replacedWindowMs } from "./replaced-window.js";
 import { judgeReplicas, judgeRole } from "./replication.js";
 import { judgeVersion } from "./version.js";
 
-/** The nodes of a Redis, as they were looked at. */
+/** The result of inspecting all primaries of a Redis deployment. */
 interface Inspection {
-  /** Every check once for each node; in a cluster each names its node. */
+  /**
+   * The findings for every node. If there are several nodes, each finding starts with its node's
+   * address.
+   */
   readonly findings: readonly Finding[];
-  /** The longest that a primary may go on answering after it was replaced: replaced-window.ts. */
+  /**
+   * The longest time that a replaced primary may keep responding, in ms. See replaced-window.ts.
+   */
   readonly replacedForMs: number;
-  /** The most replicas that a primary has, or had before. */
+  /** The highest number of Redis replicas that any primary has or was seen to have. */
   readonly replicas: number;
 }
 
-/** Looks at each node of a Redis. `replicas` is the most that one was seen to have before. */
+/**
+ * Runs the checks on every primary. `replicas` is the highest number of Redis replicas seen in
+ * earlier inspections.
+ */
 export async function inspectNodes(
   client: ScriptClient,
   clock: Clock,
@@ -56,7 +64,7 @@ function judgeNode(state: NodeState): readonly Finding[] {
   ];
 }
 
-/** Names the node in a finding: of several nodes it matters which one. */
+/** Returns a function that prefixes a finding with the node's address. */
 function at(node: string): (finding: Finding) => Finding {
   return (finding) => ({ ...finding, detail: `${node}: ${finding.detail}` });
 }

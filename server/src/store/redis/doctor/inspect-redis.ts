@@ -14,12 +14,12 @@ import { inspectSchema } from "./schema.js";
 import { inspectTimeAhead } from "./time-ahead.js";
 
 /*
- * Looks at a Redis before sessions are trusted to it (S-36 to S-38), and only reads.
- * A request that Redis does not allow is a warning of its own: an unknown setting is
- * not a right one.
+ * Checks whether a Redis is safe for storing sessions (S-36 to S-38), without changing its data. A
+ * setting that the user may not read produces a warning, because it cannot be assumed to be
+ * correct.
  */
 
-/** The Redis to look at, and the namespace of the data in it. */
+/** The Redis to inspect, and the namespace of Coatcheck's data in it. */
 interface InspectOptions {
   readonly url: string;
   readonly namespace: string;
@@ -29,7 +29,7 @@ interface InspectOptions {
   readonly noAudit?: boolean | undefined;
 }
 
-/** A Redis that cannot be reached or does not let us in. The message holds nothing of the URL. */
+/** Redis is unreachable or rejected the login. The message contains no part of the URL. */
 export class InspectionError extends Error {
   override readonly name = "InspectionError";
 }
@@ -37,7 +37,7 @@ export class InspectionError extends Error {
 /** The time that one request of the doctor may take, in ms. */
 export const INSPECTION_TIMEOUT_MS = 5_000;
 
-/** Looks at a Redis and returns its findings, every check once for each node. */
+/** Inspects a Redis and returns the findings. The checks of settings run once per primary. */
 export async function inspectRedis(options: InspectOptions): Promise<readonly Finding[]> {
   const { url, credentials } = options;
   const target = parseRedisUrl(url);
@@ -46,7 +46,7 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
     commandTimeoutMs: INSPECTION_TIMEOUT_MS,
     credentials,
   });
-  // The reason that a connection does not come up is told here alone.
+  // The driver reports the cause of a failed connection only through its error event.
   let trouble: string | undefined;
   let refusal: Finding | undefined;
   client.on("error", (error: unknown) => {
@@ -94,7 +94,10 @@ async function inspectAll(
   return [...findings, await inspectPermissions({ client, keys, user, noAudit })];
 }
 
-/** The code of an error, and nothing else: a driver's error carries hosts and arguments. */
+/**
+ * Returns only the code of an error, because a driver error contains host names and command
+ * arguments.
+ */
 function codeOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined;
   const nested: unknown = Reflect.get(error, "lastNodeError");

@@ -3,19 +3,26 @@ import { primariesOf, type ScriptClient } from "../link/scripts.js";
 import { configSet, type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
-/** The least value of hash-max-listpack-value with which a session is packed tightly. */
+/**
+ * The smallest `hash-max-listpack-value` at which a typical session keeps Redis's compact encoding.
+ */
 const LISTPACK_VALUE_MIN = 1024;
 
 /** The value that the manual recommends. It also fits sessions with 1 KB of attributes. */
 const LISTPACK_VALUE_ADVISED = 2048;
 
-/** The pages of 1,000 keys of each node in which the doctor looks for keys that never expire. */
+/**
+ * The maximum number of SCAN pages per node (1,000 keys each) in the search for keys without a TTL.
+ */
 const TTL_PAGES_MAX = 100;
 
-/** The keys that have a time to live: sessions, requests, mappings, statistics and the archive. */
+/**
+ * Matches the keys that must have a TTL: sessions, idempotency records, import mappings, statistics
+ * and the archive.
+ */
 const EXPIRING = /^\{\w+\}:(?:[srpt]:|e\b)/;
 
-/** Judges the policy at full memory: an evicted revocation is forgotten. */
+/** Requires `maxmemory-policy noeviction`, because an evicted revocation would be lost. */
 export function judgeEviction({ info }: NodeState): Finding {
   const policy = info.get("maxmemory_policy") ?? "unknown";
   return policy === "noeviction"
@@ -27,7 +34,7 @@ export function judgeEviction({ info }: NodeState): Finding {
       );
 }
 
-/** Judges the limit of memory, and the use of it. */
+/** Warns if `maxmemory` is not set or is nearly used up. */
 export function judgeMemory({ info }: NodeState): Finding {
   const bytes = Number(info.get("maxmemory") ?? 0);
   if (bytes === 0) {
@@ -48,7 +55,7 @@ export function judgeMemory({ info }: NodeState): Finding {
     : ok("maxmemory", detail);
 }
 
-/** Judges the packing of session records. */
+/** Warns if session records may be too large for Redis's compact listpack encoding. */
 export function judgeListpack({ config }: NodeState): Finding {
   const text = config?.get("hash-max-listpack-value");
   if (text === undefined) {
@@ -64,7 +71,7 @@ export function judgeListpack({ config }: NodeState): Finding {
       );
 }
 
-/** Looks for keys that have lost their time to live, as a copy by hand leaves them. */
+/** Searches for keys that have lost their TTL, which can happen when data is copied manually. */
 export async function inspectTimesToLive(
   client: ScriptClient,
   namespace: string,

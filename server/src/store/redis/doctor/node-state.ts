@@ -2,21 +2,21 @@ import type { Redis } from "ioredis";
 
 import type { Clock } from "../../../base/clock.js";
 
-/** The lines of INFO, or the settings of CONFIG, by their names. */
+/** INFO fields or CONFIG settings, by name. */
 type Settings = ReadonlyMap<string, string>;
 
-/** The answers of one node; of a cluster there are several nodes. */
+/** The information that the checks need from one Redis node. */
 export interface NodeState {
   readonly info: Settings;
-  /** Undefined where the user may not ask for it. */
+  /** Undefined if the Redis user may not run CONFIG GET. */
   readonly config: Settings | undefined;
-  /** Undefined where the user may not ask for its name. */
+  /** Undefined if the Redis user may not run ACL WHOAMI. */
   readonly user: string | undefined;
-  /** The node's clock less this machine's, in ms. */
+  /** The node's clock minus this machine's clock, in ms. */
   readonly offsetMs: number;
 }
 
-/** Asks a node for all that is judged of it. */
+/** Reads everything that the checks need from one Redis node. */
 export async function readNodeState(node: Redis, clock: Clock): Promise<NodeState> {
   const info = parseInfo(await node.info());
   const askedAtMs = clock.wallMs();

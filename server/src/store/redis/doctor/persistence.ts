@@ -1,7 +1,7 @@
 import { configSet, type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
-/** Judges what a restart forgets, and the last writes to the disk where they failed. */
+/** Checks how much data a Redis restart would lose, and whether the last write to disk failed. */
 export function judgePersistence(state: NodeState): readonly Finding[] {
   return [...judgeDisk(state), judgeFiles(state)];
 }

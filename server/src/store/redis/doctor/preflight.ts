@@ -7,20 +7,23 @@ import { CONFIG_DENIED, type Finding, unreadable } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
 
 /*
- * Looks at the Redis of a running store as the doctor does: at its start, with each new
- * connection, and every minute, as settings change while Redis runs.
+ * Runs the doctor's node checks for a running store. They run at startup, after each reconnect and
+ * every minute, because settings can change while Redis runs.
  *
- * A setting that loses revocations fails the preflight check. A state that passes does not: a replica
- * answers nothing anyway, and a Redis that cannot write to its disk refuses changes itself.
+ * A setting that can lose revocations fails the preflight check. A temporary state does not: a
+ * Redis replica, or a Redis that cannot write to disk, already rejects writes by itself.
  */
 
-/** The time after which Redis is looked at again, in ms. One look costs it less than a millisecond. */
+/** The interval between checks, in ms. One check costs Redis less than a millisecond. */
 const RECHECK_MS = 60_000;
 
-/** Findings of states that pass, in which Redis itself refuses what would be lost. */
+/** The checks for temporary states, in which Redis itself rejects the writes that could be lost. */
 const PASSING: ReadonlySet<string> = new Set(["role", "disk"]);
 
-/** A Redis to which no session is to be trusted. The message has the doctor's sentences. */
+/**
+ * Redis is unsafely configured, so the authority refuses to start. The message lists the doctor's
+ * findings.
+ */
 export class UnsafeRedisError extends Error {
   override readonly name = "UnsafeRedisError";
 
@@ -35,7 +38,7 @@ export class UnsafeRedisError extends Error {
   }
 }
 
-/** The Redis to look at, and where to tell what is found. */
+/** The Redis to check, and the log for the findings. */
 interface PreflightOptions {
   readonly client: ScriptClient;
   readonly clock: Clock;
@@ -48,14 +51,14 @@ export class Preflight {
   readonly #report: StateReport;
   #findings: readonly Finding[] = [];
   #replacedForMs = Infinity;
-  /** The most replicas that a primary was seen to have. */
+  /** The highest number of Redis replicas that any primary was seen to have. */
   #replicas = 0;
   #checking: Promise<void> | undefined;
   #dueAtMs = -Infinity;
 
   constructor(options: PreflightOptions) {
     this.#options = options;
-    // A setting may stay for years: it is told once, and the metric goes on.
+    // A setting can stay wrong for years, so log it only once. The metric keeps reporting it.
     this.#report = new StateReport(options.clock, ({ trouble, isFirst, isRepeat }) => {
       if (isRepeat) return;
       if (trouble !== undefined) options.log.warn({}, trouble);
@@ -64,17 +67,20 @@ export class Preflight {
     });
   }
 
-  /** Has the next look come soon: there may be other nodes than were seen. */
+  /** Makes the next check due now, for example because the cluster's nodes may have changed. */
   expire(): void {
     this.#dueAtMs = -Infinity;
   }
 
-  /** True if it is time for another look. */
+  /** True if the next check is due. */
   get isDue(): boolean {
     return this.#options.clock.monotonicMs() >= this.#dueAtMs;
   }
 
-  /** The findings for which no session is to be trusted to this Redis; none where it is fit or not known. */
+  /**
+   * The findings that make this Redis unsafe for sessions. It is empty if Redis is safe or has not
+   * been checked.
+   */
   get failures(): readonly Finding[] {
     return this.#findings.filter(({ check, level }) => level === "refuse" && !PASSING.has(check));
   }
@@ -87,12 +93,16 @@ export class Preflight {
     return this.failures.filter(({ check }) => check !== "persistence");
   }
 
-  /** The time for which a primary may go on answering after it was replaced, in ms; Infinity: not known. */
+  /**
+   * How long a replaced primary may keep responding, in ms. Infinity means unbounded or unknown.
+   */
   get replacedForMs(): number {
     return this.#replacedForMs;
   }
 
-  /** Looks, and tells the log what has changed. One that cannot be looked at stays as it was seen. */
+  /**
+   * Runs the checks and logs any change. If they cannot run, the previous findings stay in place.
+   */
   async check(): Promise<void> {
     this.#checking ??= this.#checkNow().finally(() => {
       this.#checking = undefined;
@@ -100,14 +110,14 @@ export class Preflight {
     await this.#checking;
   }
 
-  /** Tells nothing from now on. */
+  /** Stops logging. */
   stop(): void {
     this.#report.stop();
   }
 
   async #checkNow(): Promise<void> {
     const { client, clock } = this.#options;
-    // Set before, so that what expires it meanwhile is not lost.
+    // Set this before the check, so that an `expire` call during the check is not overwritten.
     this.#dueAtMs = clock.monotonicMs() + RECHECK_MS;
     try {
       const { findings, replacedForMs, replicas } = await inspectNodes(
@@ -122,7 +132,7 @@ export class Preflight {
     } catch (error) {
       const reason = failureReason(error);
       if (reason !== "NOPERM") this.expire();
-      // A connection that broke has a line of its own.
+      // `LinkState` already logs a closed connection.
       if (reason === "CLOSED") return;
       this.#report.note(
         `Cannot check whether Redis is safe for storing sessions (${reason}): ${meaningOf(reason)}`,
@@ -131,7 +141,9 @@ export class Preflight {
   }
 }
 
-/** Says what is not fine, in one line; undefined where nothing hurts. */
+/**
+ * Summarizes the failures and unreadable settings in one line. Returns undefined if there are none.
+ */
 function describe(findings: readonly Finding[], failures: readonly Finding[]): string | undefined {
   const sentences = failures.map(({ check, detail }) => `${check}: ${detail}`);
   if (findings.some(({ detail }) => detail.includes(CONFIG_DENIED))) {

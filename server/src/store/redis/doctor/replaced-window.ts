@@ -2,17 +2,19 @@ import { readDemand } from "../link/replica-proofs.js";
 import type { NodeState } from "./node-state.js";
 
 /**
- * Tells for how long a primary may go on answering after another one took its place, in ms. 0:
- * nobody can take it. Infinity: nothing ends it, or its settings cannot be read.
+ * Returns how long a primary may keep responding after a failover has replaced it, in ms. The
+ * result is 0 if no Redis replica can replace it, and Infinity if there is no bound or the settings
+ * cannot be read.
  *
- * Where `min-replicas-to-write` demands enough replicas, no answer counts without a proof that they
- * follow: link/replica-proofs.ts. Otherwise a primary of a cluster that does not reach the greater
- * part of the others refuses by itself, by its own clock.
+ * If `min-replicas-to-write` is high enough, the bound comes from the proofs in
+ * link/replica-proofs.ts. Otherwise only a cluster has a bound: a primary that cannot reach the
+ * majority of primaries stops serving, timed by its own clock.
  *
- * `replicas` is the most that it is known to have had: those that are gone may have been promoted.
+ * `replicas` is the highest number of replicas ever seen, because a missing one may have been
+ * promoted.
  */
 export function replacedWindowMs({ info, config }: NodeState, replicas: number): number {
-  // Redis keeps the backlog for an hour after the last of them.
+  // By default, Redis keeps its replication backlog for an hour after the last replica disconnects.
   const hadReplicas = replicas > 0 || info.get("repl_backlog_active") !== "0";
   const wasPromoted = !/^0*$/.test(info.get("master_replid2") ?? "");
   const demand = readDemand(config);
@@ -23,16 +25,17 @@ export function replacedWindowMs({ info, config }: NodeState, replicas: number):
   if (demand !== undefined && demand.replicas >= replicasNeeded(replicas, isCluster)) {
     return demand.replacedForMs;
   }
-  // A node that is silent is suspected after its timeout, and was asked half of one before.
+  // A cluster node is flagged as failing one node timeout after a ping, and that ping may be sent
+  // up to half a timeout after the last contact.
   return isCluster ? 1.5 * Number(config?.get("cluster-node-timeout") ?? Infinity) : Infinity;
 }
 
 /**
- * Computes the least `min-replicas-to-write` that a primary cannot have once it was replaced.
+ * Returns the smallest `min-replicas-to-write` that a replaced primary can no longer satisfy.
  *
- * Where a Sentinel is beside each Redis, the greater part of the machines promotes a replica, and
- * the primary keeps what is on the others. In a cluster other primaries decide, so it may keep all
- * replicas but the one that they promote.
+ * With a Sentinel on each Redis host, promoting a replica takes a majority of the hosts, so the old
+ * primary keeps only the replicas on the remaining hosts. In a cluster, the other primaries decide,
+ * so the old primary may keep every replica except the promoted one.
  */
 export function replicasNeeded(replicas: number, isCluster: boolean): number {
   return Math.max(1, isCluster ? replicas : Math.ceil((replicas + 1) / 2) - 1);

@@ -3,7 +3,7 @@ import { configSet, type Finding, ok, refuse, unreadable, warn } from "./finding
 import type { NodeState } from "./node-state.js";
 import { replicasNeeded } from "./replaced-window.js";
 
-/** Judges the node's role: a replica takes no revocations. */
+/** Requires the node to be a primary, because a Redis replica cannot store revocations. */
 export function judgeRole({ info }: NodeState): Finding {
   const role = info.get("role") ?? "unknown";
   return role === "master"
@@ -15,7 +15,7 @@ export function judgeRole({ info }: NodeState): Finding {
       );
 }
 
-/** Judges what a failover to a replica can lose. */
+/** Warns if `min-replicas-to-write` is too low to stop a replaced primary after a failover. */
 export function judgeReplicas({ info, config }: NodeState): Finding {
   const replicas = Number(info.get("connected_slaves") ?? 0);
   if (replicas === 0) {

@@ -4,7 +4,7 @@ import { PARTITION_COUNT } from "../../../session/partition.js";
 import { type KeySpace, SCHEMA } from "../link/keys.js";
 import { type Finding, ok, refuse } from "./finding.js";
 
-/** Judges the data by the schemas that its partitions were written in. */
+/** Checks that no partition was written with a newer schema version than this release supports. */
 export async function inspectSchema(client: Redis | Cluster, keys: KeySpace): Promise<Finding> {
   const schemas = new Set<string>();
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {

@@ -5,12 +5,12 @@ import type { KeySpace } from "../link/keys.js";
 import { primariesOf, type ScriptClient } from "../link/scripts.js";
 import { type Finding, ok, warn } from "./finding.js";
 
-/** Below it the distance is that of the requests from each other. */
+/** Smaller differences can come from the delay between the doctor's own requests. */
 const AHEAD_WARN_MS = 500;
 
 /**
- * Judges by how much the time of the data is ahead of Redis's clock. A clock that was set
- * back leaves it ahead: nothing comes to life again, but instants that are shown are off.
+ * Checks whether the stored time is ahead of the Redis clock, which happens after the clock is set
+ * back. Expired sessions stay expired, but reported timestamps are off.
  */
 export async function inspectTimeAhead(client: ScriptClient, keys: KeySpace): Promise<Finding> {
   let latestMs = 0;

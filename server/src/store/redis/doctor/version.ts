@@ -1,7 +1,10 @@
 import { type Finding, ok, refuse, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
-/** The first release of each line without the holes that let a script take over the server. */
+/**
+ * For each release line, the first patch release without the known vulnerabilities that let a Lua
+ * script take over the server.
+ */
 const PATCH_FLOORS: Readonly<Record<string, number>> = {
   "redis 7.2": 11,
   "redis 7.4": 6,
@@ -12,7 +15,10 @@ const PATCH_FLOORS: Readonly<Record<string, number>> = {
   "valkey 8.1": 4,
 };
 
-/** Judges a release by its INFO: it has what our scripts need, and not the holes we know of (S-38). */
+/**
+ * Checks that the server version in INFO supports Coatcheck's scripts and has no known Lua
+ * vulnerabilities (S-38).
+ */
 export function judgeVersion({ info }: Pick<NodeState, "info">): Finding {
   const isValkey = info.has("valkey_version");
   const name = isValkey ? "valkey" : "redis";

@@ -6,22 +6,25 @@ import { encodeCause, encodeScope } from "../link/mutation.js";
 import type { RedisLink } from "../link/redis-link.js";
 import { encodeRevision, ReplyList } from "../reply/reply.js";
 
-/** The events that one script looks at: each may end a session or 25, and others wait meanwhile. */
+/**
+ * The number of events per script call. It is small because each event may end up to 25 sessions,
+ * and Redis is blocked meanwhile.
+ */
 const STEP = 10;
 
-/** The origin of what is replayed, in the audit trail. */
+/** The method and caller that the audit trail shows for replayed events. */
 const ORIGIN = { method: "reassertion", caller: "coatcheck" };
 
-/** The parts of a link that saying again needs. */
+/** The parts of `RedisLink` that a replay needs. */
 type Link = Pick<RedisLink, "auditArgument" | "keys" | "knowledge" | "logArguments" | "send">;
 
 /**
- * Replays what the present history of a partition lacks of what this replica remembers. Nothing
- * else is asked of the partition before.
+ * Replays the events that this instance remembers and that the partition's log has lost. It runs
+ * before any other call in the partition.
  *
- * A history that lacks an event of a generation lacks all that came after it there. So each
- * generation is searched from its end, up to the first event that is not missing. They are searched
- * one by one, because a part may have been replayed already, and so be at the end of a later one.
+ * If the log lacks an event, it also lacks all later events of the same generation. Each generation
+ * is therefore searched from newest to oldest, until an event is found that is present. Generations
+ * are searched separately, because some events may already have been replayed into a later one.
  */
 export async function reassertEvents(link: Link, partition: number): Promise<Reassertion> {
   const { knowledge } = link;
@@ -41,16 +44,19 @@ export async function reassertEvents(link: Link, partition: number): Promise<Rea
     first = result.searched < part.length ? end : first + part.length;
   }
   const { generation, sequence } = knowledge.history(partition);
-  // The other connection has found a later history, which may lack what was said here.
+  // The other connection has found a newer generation, which may lack the events that were just
+  // replayed.
   if (generation !== opened) return { lost: 0, replayed };
   const place = { partition, generation, sequence };
-  // Both connections may find the same loss, and it counts once.
+  // Both connections may detect the same loss, so count it only once.
   const isCounted = knowledge.events.isHeldBy(place);
   knowledge.events.hold(place, moved, strays);
   return { lost: isCounted ? 0 : lost, replayed };
 }
 
-/** Finds the first event of another generation than that of the one at a position. */
+/**
+ * Returns the index after the last event that has the same generation as the event at `position`.
+ */
 function endOfGeneration(events: readonly RememberedEvent[], position: number): number {
   const generation = events[position]?.place.generation;
   const end = events.findIndex(
@@ -84,15 +90,15 @@ async function reassertSome(
 }
 
 /**
- * Encodes an event as the script takes it. A rotation ended the token before it. Without it that
- * token lives again, and nobody can tell whose hands it is in: so the session ends.
+ * Encodes an event for the replay script. A lost rotation is replayed as a revocation of the
+ * session, because the old token would otherwise be valid again, and an attacker may hold it.
  */
 function encodeEvent({ event, place }: RememberedEvent): object {
   const isRotation = event.kind === "changed";
   return {
     first: encodeRevision(event.revision),
     place: encodeRevision(place),
-    // Its end is another event than the login.
+    // The revocation is a different event from the rotation, so it needs its own id.
     event: isRotation ? `${event.eventId}.1` : event.eventId,
     ...encodeCause({
       reason: isRotation ? "security-policy" : event.reason,

@@ -2,10 +2,13 @@ import type { RedisLink } from "../link/redis-link.js";
 import { decodeEvents } from "../reply/decode-event.js";
 import { encodeRevision, ReplyList } from "../reply/reply.js";
 
-/** The events that one script reads. */
+/** The number of events that one script call reads. */
 const STEP = 200;
 
-/** Reads the latest events of a partition from its log, for a replica that was not there. */
+/**
+ * Loads a partition's recent events into memory, so that a newly started instance can also replay
+ * them after a failover.
+ */
 export async function recallEvents(link: RedisLink, partition: number): Promise<void> {
   let before = "+";
   for (;;) {

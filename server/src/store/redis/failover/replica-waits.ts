@@ -6,28 +6,27 @@ import type { KeySpace } from "../link/keys.js";
 import type { ScriptClient } from "../link/scripts.js";
 
 /*
- * Waits until the replicas of Redis have what was written.
+ * Waits until the Redis replicas have received a revocation.
  *
- * WAIT answers for the last write of its own connection (Redis 7.0: for its last command), and at
- * once on one that wrote nothing.
- * It also holds up whatever comes after it on that connection. So there is one that does nothing
- * else. Each round writes a field there, which is later than what it waits for, and all who wait
- * share the round.
+ * WAIT covers only the last write on its own connection (in Redis 7.0, the last command), and
+ * returns immediately if that connection has written nothing. It also blocks later commands on the
+ * connection. The waits therefore have a dedicated connection. Each round writes a dummy field,
+ * which is replicated after the revocation, and then calls WAIT. All pending waits share a round.
  *
- * The connection may lead to another primary than the one that took the revocation. So each round
- * reads the head of the log as well, and confirms only what is in it.
+ * This connection may lead to a different primary than the one that accepted the revocation. So
+ * each round also reads the head of the log, and confirms only revisions that this log contains.
  */
 
-/** The longest that one round waits, in ms. Who comes meanwhile waits for its end. */
+/** The WAIT timeout of one round, in ms. A wait that starts during a round joins the next one. */
 const ROUND_MS = 50;
 
 /** The pause after a round that failed, in ms. */
 const RETRY_MS = 20;
 
-/** The parts that the waits need. */
+/** The dependencies of `ReplicaWaits`. */
 interface ReplicaWaitsOptions {
   readonly keys: KeySpace;
-  /** Makes the connection, which is not there before somebody waits. */
+  /** Creates the dedicated connection. It is called on the first wait. */
   readonly createClient: () => ScriptClient;
 }
 
@@ -37,23 +36,28 @@ interface Wait {
   readonly settle: (result: Replication) => void;
 }
 
-/** The answers of a round. */
+/** The results of one round. */
 interface Round {
-  /** The ends of the logs, by partition. */
+  /** The head of the log in each partition that was read. */
   readonly heads: ReadonlyMap<number, Revision>;
-  /** Replicas that have all that was written before. */
+  /** The number of Redis replicas that acknowledged all writes up to this round. */
   readonly acknowledged: number;
   readonly online: number;
-  /** False if there may be a replica that is not online: it arrives, or left within the last hour. */
+  /**
+   * True if Redis has no replication backlog: no replica is connected or connecting, and none left
+   * within `repl-backlog-ttl` (one hour by default).
+   */
   readonly isAlone: boolean;
 }
 
-/** The waits for replicas of Redis. */
+/** Waits for revisions to reach the Redis replicas. */
 export class ReplicaWaits {
   readonly #options: ReplicaWaitsOptions;
-  /** By the node that answers: of a cluster, a partition stands for its node. */
+  /**
+   * The pending waits per Redis node. In a cluster the key is the partition, and otherwise it is 0.
+   */
   readonly #waits = new Map<number, Set<Wait>>();
-  /** The number of replicas that a round waits for. */
+  /** The number of Redis replicas that the next round waits for, per node. */
   readonly #expected = new Map<number, number>();
   #client: ScriptClient | undefined;
 
@@ -61,12 +65,12 @@ export class ReplicaWaits {
     this.#options = options;
   }
 
-  /** The connection, where somebody has waited. */
+  /** The dedicated connection, or undefined before the first wait. */
   get client(): ScriptClient | undefined {
     return this.#client;
   }
 
-  /** Waits at most `withinMs` until every replica that is online has all of the revisions. */
+  /** Waits at most `withinMs` until every online Redis replica has all the revisions. */
   async reach(revisions: readonly Revision[], withinMs: number): Promise<Replication> {
     const untilMs = systemClock.monotonicMs() + withinMs;
     const results = await Promise.all(
@@ -92,7 +96,7 @@ export class ReplicaWaits {
     });
   }
 
-  /** Takes rounds until nobody waits. */
+  /** Runs rounds until no wait is pending for the node. */
   async #serve(client: ScriptClient, node: number, waits: Set<Wait>): Promise<void> {
     while (waits.size > 0) {
       const asked = [...waits];
@@ -136,7 +140,7 @@ export class ReplicaWaits {
       heads: new Map(heads),
       acknowledged: Number(replies[partitions.length + 1]),
       online: info.match(/state=online/g)?.length ?? 0,
-      // Redis keeps its backlog for those that may come back.
+      // Redis keeps its replication backlog for as long as a disconnected replica may return.
       isAlone: info.includes("repl_backlog_active:0"),
     };
   }
@@ -149,11 +153,11 @@ export class ReplicaWaits {
   }
 }
 
-/** Returns the result of a wait; undefined: the next round may tell. */
+/** Returns the result of a wait, or undefined if it needs another round. */
 function judge({ revision, untilMs }: Wait, round: Round | undefined): Replication | undefined {
   const head = round?.heads.get(revision.partition);
   if (round !== undefined && head !== undefined) {
-    // A history that has not got it, or calls it by another name.
+    // This log lacks the revision or is in another generation, so the revision cannot be confirmed.
     if (head.generation !== revision.generation || compareRevisions(head, revision) < 0) {
       return "pending";
     }
@@ -164,5 +168,5 @@ function judge({ revision, untilMs }: Wait, round: Round | undefined): Replicati
 }
 
 function ignore(): void {
-  // A wait that hears nothing says so itself.
+  // A connection failure shows up as the result "pending".
 }

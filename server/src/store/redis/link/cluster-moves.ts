@@ -4,36 +4,40 @@ import type { Clock } from "../../../base/clock.js";
 import type { ScriptClient } from "./scripts.js";
 
 /*
- * Follows a cluster whose slots move.
+ * Retries scripts while a Redis Cluster slot moves between nodes.
  *
- * While a slot is being moved, Redis refuses a script whose keys are not all on one node
- * (TRYAGAIN, ASK), and once it has moved every script at the old node (MOVED). Nothing was
- * applied then, because the driver sends nothing twice and this is the last answer. So the
- * script is tried again until its time is over.
+ * During the move, Redis rejects a script whose keys are not all on one node (TRYAGAIN, ASK). After
+ * the move, the old node rejects every script (MOVED). In both cases nothing was applied, because
+ * the driver never resends a command by itself. The script is therefore safe to retry until
+ * `RETRY_MS` has passed.
  *
- * An ASK is not followed to the other node: a script there would begin new keys beside
- * those that are still to come, and one of the two would be lost.
+ * An ASK redirection is not followed. A script on the target node would create keys that the
+ * migration has yet to deliver, and one of the two copies would be lost.
  */
 
 /**
- * The time after which no try is begun, in ms. The SDK waits a second unless it is told otherwise,
- * so its caller still learns that nothing was applied, and one that waits longer asks again.
+ * No retry starts later than this, in ms. It is below the SDK's default deadline of one second, so
+ * the caller still learns that nothing was applied. A caller with a longer deadline retries by
+ * itself.
  */
 const RETRY_MS = 800;
 
-/** The shortest wait between two tries, in ms. A key moves in about a millisecond. */
+/** The shortest delay between two attempts, in ms. Moving one key takes about a millisecond. */
 const DELAY_MIN_MS = 20;
 
-/** The longest wait between two tries, in ms. A slot moves in seconds, and many calls may wait. */
+/**
+ * The longest delay between two attempts, in ms. Moving a slot takes seconds, during which many
+ * calls may be retrying.
+ */
 const DELAY_MAX_MS = 80;
 
-/** The options of the moves. */
+/** The dependencies of `ClusterMoves`. */
 interface MoveOptions {
   readonly client: ScriptClient;
   readonly clock: Clock;
 }
 
-/** The tries of one script that a moving slot refuses. */
+/** Paces the retries of scripts that Redis rejects because their slot is moving. */
 export class ClusterMoves {
   readonly #options: MoveOptions;
   #refreshing: Promise<void> | undefined;
@@ -42,16 +46,19 @@ export class ClusterMoves {
     this.#options = options;
   }
 
-  /** The instant of the monotonic clock after which no try is begun; in no cluster there is a second. */
+  /**
+   * Returns the monotonic deadline for retries. Outside a cluster it is -Infinity, so nothing is
+   * retried.
+   */
   endsAtMs(): number {
     const { client, clock } = this.#options;
     return client instanceof Cluster ? clock.monotonicMs() + RETRY_MS : -Infinity;
   }
 
-  /** Waits for the next try; false where the time is over. */
+  /** Waits until the next attempt is due. Returns false if there is no time left for one. */
   async next(code: string | undefined, endsAtMs: number): Promise<boolean> {
     const leftMs = endsAtMs - this.#options.clock.monotonicMs();
-    // As long as the call has waited already: the waits grow.
+    // Wait as long as the call has already taken, which gives an exponential backoff.
     const delayMs = Math.min(Math.max(RETRY_MS - leftMs, DELAY_MIN_MS), DELAY_MAX_MS);
     if (delayMs >= leftMs) {
       return false;
@@ -66,7 +73,7 @@ export class ClusterMoves {
     return true;
   }
 
-  /** Asks the cluster where its slots are, and lets the nodes that are new connect. */
+  /** Refreshes the driver's slot map, which also makes it connect to new nodes. */
   async #refresh(): Promise<void> {
     const { client } = this.#options;
     if (client instanceof Cluster) {

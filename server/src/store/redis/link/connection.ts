@@ -6,7 +6,7 @@ import { Cluster, Redis, type ClusterOptions, type RedisOptions } from "ioredis"
 import { DatabaseError, requireDatabase } from "./database.js";
 import { defineScripts, type ScriptClient } from "./scripts.js";
 
-/** The place of Redis, read from a URL. */
+/** The address and login of Redis, parsed from a URL. */
 export interface RedisTarget {
   readonly kind: "single" | "sentinel" | "cluster";
   readonly hosts: readonly { readonly host: string; readonly port: number }[];
@@ -18,13 +18,16 @@ export interface RedisTarget {
   readonly database: number;
 }
 
-/** The password of a connection and the authority that it trusts. */
+/** The password of a connection and the certificate authority (CA) that it trusts. */
 export interface RedisCredentials {
-  /** In place of the URL's. */
+  /** Overrides the password in the URL. */
   readonly password?: string | undefined;
   /** Other readings of an ambiguous password file, tried in turn if Redis refuses the password. */
   readonly otherPasswords?: readonly string[];
-  /** The authority that signs the certificate of Redis, in PEM. Undefined: those of the system. */
+  /**
+   * The CA certificate that signed Redis's certificate, in PEM. If undefined, the system's CAs are
+   * used.
+   */
   readonly tlsAuthority?: Buffer | undefined;
 }
 
@@ -34,7 +37,10 @@ export interface ConnectionOptions {
   readonly name: string;
   /** The time that one call may take, in ms. */
   readonly commandTimeoutMs: number;
-  /** Asked before each attempt to connect, so that both can be changed while we run (S-49). */
+  /**
+   * Called before each connection attempt, so that the password and the CA can change without a
+   * restart (S-49).
+   */
   readonly credentials?: (() => RedisCredentials) | undefined;
 }
 
@@ -44,16 +50,19 @@ const DEFAULT_PORT = { single: 6379, sentinel: 26379, cluster: 6379 } as const;
 /** The time that one attempt to connect may take, in ms. */
 export const CONNECT_TIMEOUT_MS = 2_000;
 
-/** The times that a call may take, after which a connection that brought nothing is replaced. */
+/** A connection that receives no data for this many command timeouts is replaced. */
 const SILENT_TIMEOUTS = 4;
 
-/** The longest wait between attempts. A longer one would prolong every outage of Redis. */
+/**
+ * The longest delay between reconnect attempts, in ms. A longer one would prolong every Redis
+ * outage.
+ */
 export const RECONNECT_DELAY_MAX_MS = 1_000;
 
 /**
- * Reads `redis[s]://host:port/db`, `redis[s]+sentinel://h1,h2/name` or
- * `redis[s]+cluster://h1,h2`, each with `user:password@` where needed. An error never
- * shows the URL: it may hold a password.
+ * Parses `redis[s]://host:port/db`, `redis[s]+sentinel://h1,h2/name` or `redis[s]+cluster://h1,h2`,
+ * each with an optional `user:password@`. Errors never include the URL, because it may contain a
+ * password.
  */
 export function parseRedisUrl(url: string): RedisTarget {
   const match = URL_SHAPE.exec(url);
@@ -132,20 +141,21 @@ function readHost(text: string, defaultPort: number): { host: string; port: numb
 }
 
 /**
- * Makes a connection for scripts. It connects when it is told to. The promise of a call settles
- * with its reply or with the end of the connection: `Outstanding` ends the waits of callers.
+ * Creates a client for running scripts. It does not connect until `connect` is called. A command's
+ * promise normally settles only when its reply arrives or the connection closes; `Outstanding`
+ * enforces the callers' shorter timeout.
  */
 export function createScriptClient(target: RedisTarget, options: ConnectionOptions): ScriptClient {
   return createClient(target, {
     ...options,
     scripts: defineScripts(),
-    // A reply that is still to come counts as outstanding. It comes, or the silent connection
-    // is replaced: this only ends what neither did.
+    // A command must count as outstanding until its reply arrives or the unresponsive connection is
+    // replaced. The driver's timeout is only a last resort if neither happens.
     settledAfterMs: 2 * SILENT_TIMEOUTS * options.commandTimeoutMs,
   });
 }
 
-/** Makes a connection without scripts. */
+/** Creates a client for plain Redis commands, without the scripts. */
 export function createPlainClient(target: RedisTarget, options: ConnectionOptions): ScriptClient {
   return createClient(target, {
     ...options,
@@ -154,24 +164,25 @@ export function createPlainClient(target: RedisTarget, options: ConnectionOption
   });
 }
 
-/** The options of a connection, with what it is for. */
+/** The connection options plus those that depend on the client's purpose. */
 interface ClientOptions extends ConnectionOptions {
   readonly scripts: Record<string, { lua: string }>;
-  /** The time after which the driver gives a call up, in ms. */
+  /** The driver's own command timeout, in ms. */
   readonly settledAfterMs: number;
 }
 
 function sharedOptions(options: ClientOptions): Omit<RedisOptions, "replyMapping"> {
   return {
-    // The first call tells of a Redis that loads its data. A look before it would print what it
-    // found, or wait.
+    // The first command reveals whether Redis is still loading its data. The driver's ready check
+    // would print warnings or delay the connection.
     enableReadyCheck: false,
-    // All four: otherwise a script runs twice, or a promise never settles.
+    // The next four options are all needed. Otherwise a script could run twice, or a promise could
+    // stay pending forever.
     autoResendUnfulfilledCommands: false,
     enableOfflineQueue: false,
     maxRetriesPerRequest: 0,
     commandTimeout: options.settledAfterMs,
-    // A connection that answers nothing is replaced: half-open ones look just so.
+    // Replace a connection that receives nothing, because it may be half-open.
     socketTimeout: SILENT_TIMEOUTS * options.commandTimeoutMs,
     connectTimeout: CONNECT_TIMEOUT_MS,
     connectionName: `coatcheck-${options.name}`,
@@ -191,8 +202,8 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
       lazyConnect: true,
       enableReadyCheck: false,
       enableOfflineQueue: false,
-      // The driver would send a script again whose connection broke, and run it on a node to
-      // which half of a slot has moved. `ClusterMoves` follows instead.
+      // With redirections, the driver would resend a script after a broken connection, or run it on
+      // a node that has only half of a slot. `ClusterMoves` retries instead.
       maxRedirections: 0,
       clusterRetryStrategy: reconnectDelayMs,
     };
@@ -204,7 +215,8 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
     client.on("+node", (node: Redis) => {
       hearLateErrors(node);
       Object.assign(node.options, login());
-      // The driver would connect it at its first command, and fail the next ones meanwhile.
+      // Connect now. The driver would connect on the first command and fail further commands in the
+      // meantime.
       node.connect().catch(ignore);
     });
     return client;
@@ -215,7 +227,10 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
     return reconnectDelayMs(attempt);
   }
   let isLeaving = false;
-  /** After a failover behind one address the old primary stays connected, as a replica. */
+  /**
+   * Requests one reconnect after READONLY. If a failover keeps the same address, the existing
+   * connection still leads to the old primary, which is now a Redis replica.
+   */
   function leaveOnce(error: Error): boolean {
     const leaves = !isLeaving && error.message.startsWith("READONLY");
     isLeaving ||= leaves;
@@ -243,12 +258,12 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
 }
 
 /**
- * Listens on to the socket of a connection that failed. The driver hears its first error alone,
- * and a server that was refused for its certificate may send an alert after that.
+ * Keeps an error listener on the socket of a failed connection. The driver handles only the first
+ * error, but a server whose certificate was rejected may send a TLS alert afterwards.
  */
 function hearLateErrors(client: Redis): void {
   client.on("error", () => {
-    // Before the first socket there is none.
+    // `stream` is undefined until the first socket has been created.
     const socket = client.stream as typeof client.stream | undefined;
     socket?.off("error", ignore).on("error", ignore);
   });
@@ -259,7 +274,10 @@ type LoginOptions = Pick<
   "username" | "password" | "tls" | "enableTLSForSentinelMode" | "sentinelTLS"
 >;
 
-/** Makes the login of each attempt to connect. After WRONGPASS it has the next password. */
+/**
+ * Supplies the credentials for each connection attempt. After WRONGPASS, it tries the next
+ * candidate password.
+ */
 function createLogin(
   target: RedisTarget,
   credentials: () => RedisCredentials,
@@ -291,7 +309,8 @@ function loginOptions(
     return login;
   }
   const tls = tlsOptions(tlsAuthority);
-  // The driver speaks plaintext to whatever Sentinels name, unless it is told all three.
+  // Without all three options, the driver would use plaintext for the Sentinels or the primary that
+  // they name.
   return target.kind === "sentinel"
     ? { ...login, tls, enableTLSForSentinelMode: true, sentinelTLS: tls }
     : { ...login, tls };
@@ -301,18 +320,24 @@ function noCredentials(): RedisCredentials {
   return {};
 }
 
-/** Makes the options of TLS. The certificate and its name are verified, whoever signs it. */
+/**
+ * Builds the TLS options. The certificate and its host name are always verified, also with a custom
+ * CA.
+ */
 function tlsOptions(authority: Buffer | undefined): SecureOptions {
   const floor: SecureOptions = { minVersion: "TLSv1.2" };
   return authority === undefined ? floor : { ...floor, ca: authority };
 }
 
-/** Draws the wait before an attempt: exponential, with jitter, so that replicas come back apart. */
+/**
+ * Returns the reconnect delay. It grows exponentially, with jitter so that authority instances do
+ * not reconnect at the same moment.
+ */
 function reconnectDelayMs(attempt: number): number {
   const ceiling = Math.min(50 * 2 ** Math.min(attempt, 10), RECONNECT_DELAY_MAX_MS);
   return randomInt(25, ceiling);
 }
 
 function ignore(): void {
-  // The first error of a connection has told why it failed.
+  // The connection's first error has already reported the cause.
 }

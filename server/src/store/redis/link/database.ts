@@ -24,7 +24,7 @@ export function requireDatabase(client: Redis, database: number): void {
   if (database === 0) return;
   client.prependListener("error", (error: Error & { command?: { name?: string } }) => {
     if (client.status !== "connect") return;
-    // A timeout does not name its command.
+    // A timeout error does not identify its command, so assume that it was the SELECT.
     if (error.command?.name !== "select" && error.message !== "Command timed out") return;
     const code = failureReason(error);
     if (code === "NOPERM" || code === "ERR") throw new DatabaseError(causeOf(error, database));

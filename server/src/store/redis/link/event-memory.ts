@@ -4,49 +4,49 @@ import { PARTITION_COUNT } from "../../../session/partition.js";
 import { compareRevisions, type Revision } from "../../../session/revision.js";
 
 /*
- * Remembers the latest events of each partition that this replica caused or read.
+ * Remembers the recent revocation events that this authority instance wrote or read.
  *
- * Redis answers before its own replicas have what it wrote, so the one that takes over after a
- * failover may lack the end of the log: revocations that were answered OK. Whoever remembers
- * them replays them.
+ * Redis acknowledges a write before its replicas have it. After a failover, the new primary may
+ * therefore lack revocations that were already confirmed to callers. Any instance that remembers
+ * them replays them (failover/reassert-events.ts).
  */
 
-/** An event, and where to look for it. */
+/** A remembered event, with the revision that shows whether Redis still has it. */
 export interface RememberedEvent {
   readonly event: RevocationEvent;
   /**
-   * A place of the log. Every history that has it has what the event says, as has every one that
-   * has the event's revision.
+   * The event's own revision or, after a replay, the head of the log at that time. A log that
+   * contains either revision also has the event's effect.
    */
   readonly place: Revision;
-  /** The monotonic instant at which it is forgotten. */
+  /** The monotonic time at which the event is forgotten. */
   readonly untilMs: number;
 }
 
-/** The options of the memory. */
+/** The options of `EventMemory`. */
 interface EventMemoryOptions {
   readonly clock: Clock;
   /** The time for which an event is remembered, in ms. */
   readonly keptMs: number;
-  /** The most events of a partition; the oldest go first. */
+  /** The maximum number of events per partition. The oldest are dropped first. */
   readonly keptMax: number;
 }
 
 interface PartitionMemory {
-  /** By event id, in the order in which they became known. */
+  /** The events by id, in the order in which this instance learned of them. */
   readonly events: Map<string, RememberedEvent>;
-  /** The generation whose history has all of them; undefined where none is known. */
+  /** The generation that is known to contain all these events, or undefined if none is. */
   generation: number | undefined;
-  /** The number of events that came of a history that had been left. */
+  /** The number of times that events arrived late from an outdated generation. */
   strays: number;
 }
 
-/** True if an event ended sessions or a token: without it they would live again. */
+/** True if the event ended sessions or a token, which would become valid again if it were lost. */
 function hasEnded({ kind, trigger }: RevocationEvent): boolean {
   return kind === "revoked" || (trigger !== undefined && trigger !== "periodic");
 }
 
-/** The events that a replica remembers. */
+/** The recent events that this authority instance can replay after a failover. */
 export class EventMemory {
   readonly #clock: Clock;
   readonly #keptMs: number;
@@ -62,14 +62,16 @@ export class EventMemory {
     this.#keptMax = keptMax;
   }
 
-  /** True if the history of a generation has all that is remembered of the partition. */
+  /**
+   * True if the revision's generation is known to contain every remembered event of the partition.
+   */
   isHeldBy({ partition, generation }: Revision): boolean {
     return this.#of(partition).generation === generation;
   }
 
   /**
-   * Remembers an event that is `ageMs` old. Returns false where it is too old, or where there is no
-   * room for old ones.
+   * Remembers an event that is `ageMs` old. Returns false if it is too old, or if it is a past
+   * event (`ageMs` above 0) and the memory is full.
    */
   remember(event: RevocationEvent, ageMs = 0): boolean {
     if (!hasEnded(event)) return true;
@@ -78,7 +80,7 @@ export class EventMemory {
     const nowMs = this.#clock.monotonicMs();
     const untilMs = nowMs + this.#keptMs - ageMs;
     if (untilMs <= nowMs || (ageMs > 0 && events.size >= this.#keptMax)) return false;
-    // Deleted first, so that the order stays that of new events.
+    // Delete first, so that a repeated event moves to the end of the map's insertion order.
     events.delete(event.eventId);
     events.set(event.eventId, { event, place: event.revision, untilMs });
     for (const [eventId, oldest] of events) {
@@ -88,19 +90,21 @@ export class EventMemory {
     return true;
   }
 
-  /** Notes that an event came of a history that had been left. The present one may lack it. */
+  /** Records that an event arrived from an outdated generation, so the current one may lack it. */
   noteStray(partition: number): void {
     const memory = this.#of(partition);
     memory.generation = undefined;
     memory.strays += 1;
   }
 
-  /** Tells how many such events there were. */
+  /** Returns how often `noteStray` has been called for the partition. */
   strays(partition: number): number {
     return this.#of(partition).strays;
   }
 
-  /** Lists what is remembered of a partition, the latest place first, and there the latest event. */
+  /**
+   * Lists a partition's remembered events, newest first by `place` and then by their own revision.
+   */
   latestFirst(partition: number): readonly RememberedEvent[] {
     const nowMs = this.#clock.monotonicMs();
     return [...this.#of(partition).events.values()]
@@ -112,14 +116,15 @@ export class EventMemory {
   }
 
   /**
-   * Notes that a history has all that was remembered when there were so many strays, and that it
-   * has some of it since `place`.
+   * Records a completed replay: from revision `place` on, the log has the effect of the events in
+   * `since`. The generation counts as complete only if no stray event has arrived since the caller
+   * read the count `strays`.
    */
   hold(place: Revision, since: readonly RememberedEvent[], strays: number): void {
     const memory = this.#of(place.partition);
     if (memory.strays === strays) memory.generation = place.generation;
     for (const { event, untilMs } of since) {
-      // One that was replayed has happened again.
+      // A replayed event was remembered again when it was appended, so keep its later expiry.
       const againMs = memory.events.get(event.eventId)?.untilMs ?? untilMs;
       memory.events.set(event.eventId, { event, place, untilMs: Math.max(untilMs, againMs) });
     }

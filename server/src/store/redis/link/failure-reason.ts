@@ -1,35 +1,35 @@
 import { driverMessage } from "./redis-error.js";
 
 /*
- * Names the reason of a failure of Redis in one word, and what it means.
+ * Reduces a Redis failure to a one-word reason code, and explains each code for the log.
  *
- * The word is a code of Redis, of the system or of TLS, or one of ours. Nothing else of a
- * driver's error goes on: it carries hosts and arguments.
+ * The code comes from Redis, the operating system, TLS or Coatcheck. The rest of the driver's error
+ * is discarded, because it contains host names and command arguments.
  */
 
-/** Words for what Redis, the system or TLS say in sentences. */
+/** Reason codes for errors that can only be recognized by their message. */
 const SENTENCES: readonly (readonly [part: RegExp, reason: string])[] = [
   [/^Command timed out|^Socket timeout|^timeout$/, "TIMEOUT"],
   [/user executing the script can't|ACL failure in script/, "NOPERM"],
   [/non local key in a cluster node/, "TRYAGAIN"],
   [/^None of startup nodes|^Connection is closed|enableOfflineQueue|offline queue/, "CLOSED"],
   [/got an invalid reply: null/, "NO_PRIMARY"],
-  // After each break the driver says so first, before it has asked any.
+  // The driver emits this after every disconnect, before it has tried any Sentinel.
   [/^All sentinels are unreachable\. Retrying from scratch after \d+ms\.$/, "CLOSED"],
   [/certificate/, "CERTIFICATE"],
   [/^Unknown RESP type|^Protocol error/, "PROTOCOL"],
 ];
 
-/** A code of Redis at the beginning, or one of the system within a sentence about Sentinels. */
+/** Matches a Redis error code at the start of a message, or a code inside a Sentinel error. */
 const CODE = /^([A-Z]{3,})\b|\b(E[A-Z]{5,}|EPIPE|WRONGPASS|NOAUTH|NOPERM)\b/;
 
-/** The choices of an operator whose URL names a database that Redis does not select. */
+/** Advice for an operator whose URL names a database that Redis refuses to select. */
 export const DATABASE_ADVICE =
   "Coatcheck before 0.2.0 silently used database 0 in this case. If it ran that way, a URL " +
   "ending in /0 keeps the existing sessions. To change the database, stop every instance first " +
   "(before granting +select, too): instances on different databases do not share revocations";
 
-/** Codes that are more than a word to look up. */
+/** Explanations of the common reason codes, with the fix if there is one. */
 const MEANINGS: Readonly<Record<string, string>> = {
   BUSY: "Redis is blocked by a long-running script. Wait for it, or stop it with SCRIPT KILL",
   CLOSED: "the connection to Redis was closed",
@@ -62,7 +62,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   WRONGPASS: "Redis rejected the user name or password. Check the Redis URL and the password file",
 };
 
-/** Names the reason of a failure in one word: a code, and nothing of hosts, arguments or passwords. */
+/** Returns the reason code of a failure. It never contains hosts, arguments or passwords. */
 export function failureReason(error: unknown): string {
   return findReason(error) ?? "UNKNOWN";
 }
@@ -84,11 +84,11 @@ function systemCode(error: Error): string | undefined {
 
 function codeIn(message: string): string | undefined {
   const [, answered, system] = CODE.exec(message) ?? [];
-  // The driver tells of a Sentinel that cannot be asked, and keeps the reason to itself.
+  // The driver reports an unreachable Sentinel without the underlying error code.
   return answered ?? system ?? (/\bsentinels?\b/.test(message) ? "NO_SENTINEL" : undefined);
 }
 
-/** Says what a reason means, as the rest of a sentence about Redis. */
+/** Explains a reason code in words, for use after a colon in a message. */
 export function meaningOf(reason: string): string {
   const isTls = /CERT|SIGNATURE|TLS|SSL/.test(reason);
   const fallback = isTls

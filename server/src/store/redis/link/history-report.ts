@@ -2,10 +2,10 @@ import { Alarm } from "../../../base/alarm.js";
 import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 
-/** The time in which partitions that find the same share a line, in ms. */
+/** Findings within this time are combined into one log line, in ms. */
 const GATHERING_MS = 200;
 
-/** The findings of pulls about the history of a log that an operator should know. */
+/** Log messages for the changes that a pull can detect in Redis's revocation log. */
 const MEANINGS: Readonly<Record<string, string>> = {
   elsewhere:
     "Redis no longer has the revocation log that this authority instance was reading. " +
@@ -22,19 +22,22 @@ const MEANINGS: Readonly<Record<string, string>> = {
     "the first instance starts",
 };
 
-/** The number of events that a history had lost, and of those that had to be replayed. */
+/** The number of events that Redis had lost, and how many of them had to be written again. */
 export interface Reassertion {
   readonly lost: number;
   readonly replayed: number;
 }
 
-/** Tells the log what became of the history of the partitions: one line for all that found the same. */
+/**
+ * Logs restores, data loss and replays, with one line for all partitions that have the same
+ * finding.
+ */
 export class HistoryReport {
   readonly #log: Log;
   readonly #clock: Clock;
   readonly #alarm: Alarm;
   readonly #partitions = new Map<string, Set<number>>();
-  /** The sum since the start, and the part of it that the log was told. */
+  /** The totals since startup. `#logged` is the part that has already been logged. */
   #total: Reassertion = { lost: 0, replayed: 0 };
   #logged: Reassertion = this.#total;
 
@@ -46,21 +49,21 @@ export class HistoryReport {
     });
   }
 
-  /** Notes what a pull of a partition found; most find nothing to tell. */
+  /** Records a pull's finding about a partition. Findings without a message are ignored. */
   note(partition: number, found: string): void {
     if (MEANINGS[found] === undefined) return;
     this.#partitions.set(found, (this.#partitions.get(found) ?? new Set()).add(partition));
     this.#alarm.set(this.#clock.monotonicMs() + GATHERING_MS);
   }
 
-  /** Notes that a history was made whole. */
+  /** Records the result of replaying lost events. */
   noteReassertion({ lost, replayed }: Reassertion): void {
     if (lost + replayed === 0) return;
     this.#total = { lost: this.#total.lost + lost, replayed: this.#total.replayed + replayed };
     this.#alarm.set(this.#clock.monotonicMs() + GATHERING_MS);
   }
 
-  /** Tells what was lost, and replayed, since the start. */
+  /** The numbers of events lost and replayed since startup. */
   get reassertion(): Reassertion {
     return this.#total;
   }

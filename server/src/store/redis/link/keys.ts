@@ -1,11 +1,12 @@
 import { keyDigest, PARTITION_COUNT } from "../../../session/partition.js";
 
-/** The schema of the data that this version writes; `lua/lib/log.lua` has it too. */
+/** The version of the data schema that this release writes. It must match `lua/lib/log.lua`. */
 export const SCHEMA = 1;
 
 /**
- * The hash tag of each partition. They never change. Their cluster slots lie one in each
- * sixteenth of the 16,384, so that any even split of a cluster spreads them evenly.
+ * The Redis Cluster hash tag of each partition. The tags must never change. Each maps to a
+ * different sixteenth of the 16,384 slots, so an evenly split cluster spreads the partitions
+ * evenly.
  */
 export const HASH_TAGS: readonly string[] = [
   "18",
@@ -29,20 +30,25 @@ export const HASH_TAGS: readonly string[] = [
 /** The names of the keys of one deployment, under its namespace. */
 export interface KeySpace {
   readonly namespace: string;
-  /** The head of a partition. Every other key of it begins with the same tag. */
+  /**
+   * The key of the hash that holds a partition's state. All keys of a partition share its hash tag.
+   */
   head(partition: number): string;
   session(partition: number, sessionId: string): string;
-  /** The index of a subject's session ids. `subject` is its digest. */
+  /** The key of the index of a subject's session ids. `subject` is the subject's digest. */
   index(partition: number, subject: string): string;
-  /** Makes the digest that stands for a tenant. It needs no `this`, so it may be passed on. */
+  /**
+   * Returns the digest that represents a tenant in Redis. It does not use `this`, so it can be
+   * passed as a callback.
+   */
   readonly tenant: (tenantId: string) => string;
-  /** The Pub/Sub channel that tells which partition has new events. */
+  /** The Pub/Sub channel that announces which partition has new events. */
   readonly notificationChannel: string;
 }
 
 /**
- * Makes the key names of a namespace. A brace in it would move the hash tag, and the
- * scripts of one partition would no longer touch one slot.
+ * Builds the key names for a namespace. Braces are rejected because they would change the hash tag,
+ * and partitions would no longer map to their own cluster slots.
  */
 export function createKeySpace(namespace: string): KeySpace {
   if (/[{}\s]/.test(namespace)) {
@@ -71,12 +77,12 @@ export function createKeySpace(namespace: string): KeySpace {
 }
 
 /**
- * The most tenants whose digest is remembered. A deployment has few, and each would cost a hash a
- * call.
+ * The size of the tenant digest cache. Deployments usually have few tenants, and the cache saves
+ * one hash per call.
  */
 const TENANTS_MAX = 1_024;
 
-/** Makes a function that remembers the digests of the tenants used last. */
+/** Returns a function that computes tenant digests and caches the most recently added ones. */
 function createTenantDigests(): (tenantId: string) => string {
   const digests = new Map<string, string>();
   return (tenantId) => {

@@ -6,40 +6,44 @@ import { isRefusal } from "./redis-error.js";
 import type { ScriptName } from "./scripts.js";
 
 /*
- * Tells the log what becomes of the way to Redis: one line with the reason for each change.
+ * Logs one line, with the reason, whenever Redis becomes unavailable or available again.
  *
- * Two things are known. A connection tells why it is down. And each partition is well on a
- * connection once a pull of it was answered there: a pull writes, so a read-only replica or a full
- * disk refuses it. Scripts that Redis refuses while pulls go on (a command that the user may
- * not run, no memory for new sessions) are remembered by their names until they run again.
+ * There are two sources of information. A connection reports why it is down. A partition counts as
+ * healthy on a connection once a pull (a read of the revocation log) has succeeded there. A pull
+ * also writes, so it fails on a read-only Redis replica or a full disk. Other scripts can fail
+ * while pulls succeed, for example because a command is denied or memory is full. Those failures
+ * are tracked by script name until the script succeeds again.
  *
- * All connections lead to one Redis, so what one of them learns is the reason for all, and all is
- * well only where it is on each.
+ * All connections lead to the same Redis, so a reason found on one applies to all. Redis counts as
+ * available only if every connection is healthy.
  */
 
-/** The script that tells if a partition is well. */
+/** The script whose success shows that a partition is healthy. */
 const PULL: ScriptName = "pull_revocations";
 
-/** Refusals of a script that tell nothing of the state: another step follows at once. */
+/** Transient script errors that are not logged, because a retry or a pull follows immediately. */
 const PASSING = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY"]);
 
-/** Reasons of a connection that the failure of a call alone does not name. */
+/** Call failures that may only be symptoms of a connection error, which is then logged instead. */
 const CONSEQUENCES = new Set(["CLOSED", "TIMEOUT", "UNKNOWN"]);
 
-/** Reasons of a connection that never take the place of a better one. */
+/** Unspecific connection errors, which never replace a more specific reason. */
 const VAGUE = new Set(["CLOSED", "NO_SENTINEL", "UNKNOWN"]);
 
-/** Reasons of an open connection that say no more than its close. The next attempt tells more. */
+/**
+ * Errors that only mean that an open connection closed. The reconnect attempt gives a better
+ * reason.
+ */
 const BREAKS = new Set(["ECONNRESET", "EPIPE"]);
 
-/** The state of the way to Redis, as the log is told it. */
+/** Combines the state of all Redis connections and logs each change. */
 export class LinkState {
   readonly #report: StateReport;
   readonly #partitions: number;
   readonly #connections: ConnectionState[] = [];
-  /** The reason for which a connection is down; undefined while all are up. */
+  /** The reason why a connection is down, or undefined while all are up. */
   #downBy: string | undefined = "CLOSED";
-  /** The last reason that a connection told. */
+  /** The last error reason that any connection reported. */
   #cause = "CLOSED";
   readonly #clock: Clock;
 
@@ -51,19 +55,19 @@ export class LinkState {
     });
   }
 
-  /** Adds a connection. It is down, and nothing has been read on it. */
+  /** Adds a connection, which starts as down with no partition read. */
   addConnection(): ConnectionState {
     const connection = new ConnectionState(this, this.#partitions);
     this.#connections.push(connection);
     return connection;
   }
 
-  /** Tells nothing from now on: the store ends its connections itself. */
+  /** Stops logging, so that the store's own shutdown is not reported as an outage. */
   stop(): void {
     this.#report.stop();
   }
 
-  /** Notes an error of a connection: it is the reason where one is down, or goes down. */
+  /** Records a connection error as the reason for the current or the next disconnect. */
   connectionFailed(reason: string): void {
     if (reason === "CLOSED" || (VAGUE.has(reason) && this.#cause !== "CLOSED")) {
       return;
@@ -75,9 +79,10 @@ export class LinkState {
     }
   }
 
-  /** Notes that a connection went down, and returns the instant. */
+  /** Records that a connection went down, and returns the monotonic time. */
   connectionDown(): number {
-    // The driver leaves a primary that has become a replica, and gives no reason for that.
+    // The driver disconnects without an error from a primary that has become a Redis replica, so
+    // keep the previous reason.
     const before = this.#downBy ?? this.#reasons() ?? "CLOSED";
     this.#downBy = this.#cause === "CLOSED" ? before : this.#cause;
     return this.#clock.monotonicMs();
@@ -91,17 +96,17 @@ export class LinkState {
     }
   }
 
-  /** Names a failure by its cause, where a connection told one. */
+  /** Returns the connection error behind a call's failure if one is known, otherwise `reason`. */
   causeOf(reason: string): string {
     return CONSEQUENCES.has(reason) && this.#cause !== "CLOSED" ? this.#cause : reason;
   }
 
-  /** True if a connection is down, and nobody knows why yet: its next attempt tells. */
+  /** True if a connection is down for an unknown reason, which the reconnect attempt may reveal. */
   get isDownWithoutReason(): boolean {
     return this.#downBy === "CLOSED";
   }
 
-  /** Tells the log if the state is another than before. */
+  /** Logs the state if it has changed. */
   note(): void {
     const trouble = this.#downBy ?? this.#reasons();
     const brokeAtMs = this.#takeBreak();
@@ -114,7 +119,7 @@ export class LinkState {
     }
   }
 
-  /** Takes the instant of the first break that was not told yet; undefined where there is none. */
+  /** Returns and clears the time of the earliest disconnect that has not been logged, if any. */
   #takeBreak(): number | undefined {
     const instants = this.#connections.flatMap(({ brokeAtMs }) => brokeAtMs ?? []);
     for (const connection of this.#connections) connection.brokeAtMs = undefined;
@@ -127,12 +132,18 @@ export class LinkState {
   }
 }
 
-/** The state of one connection, and what became of the scripts on it. */
+/** The state of one connection and of the scripts that ran on it. */
 export class ConnectionState {
   isDown = true;
-  /** The instant of a break that brought no reason. It is told once the next attempt has ended. */
+  /**
+   * The time of a disconnect without a known reason. It is logged after the next connection
+   * attempt.
+   */
   brokeAtMs: number | undefined;
-  /** The reason of each thing that fails: a partition by its number, a script by its name. */
+  /**
+   * The reason for each current failure, keyed by partition number for pulls and by name for other
+   * scripts.
+   */
   readonly troubles = new Map<number | string, string>();
   readonly #state: LinkState;
   readonly #partitions: readonly number[];
@@ -156,29 +167,30 @@ export class ConnectionState {
     this.#state.connectionFailed(reason);
   }
 
-  /** Notes that there is no connection. */
+  /** Records that the connection has closed. */
   down(): void {
     const atMs = this.#state.connectionDown();
     this.isDown = true;
     this.troubles.clear();
     for (const partition of this.#partitions) this.#unread.add(partition);
-    // The next attempt brings the reason, or an answer. Where it brings neither, there is none.
+    // If the reason is unknown, delay the log line: the reconnect attempt will either reveal it or
+    // succeed.
     if (this.#state.isDownWithoutReason && this.brokeAtMs === undefined) this.brokeAtMs = atMs;
     else this.#state.note();
   }
 
-  /** Notes that the connection is up. All is well once every partition has been read. */
+  /** Records that the connection is up. It counts as healthy once every partition has been read. */
   up(): void {
     this.isDown = false;
     this.#state.connectionUp();
   }
 
-  /** Notes that a script was answered in a partition. */
+  /** Records that a script succeeded in a partition. */
   answered(script: ScriptName, partition: number): void {
     const key = script === PULL ? partition : script;
     const wasUnread = script === PULL && this.#unread.delete(partition);
     const wasInTrouble = this.troubles.size > 0 && this.troubles.delete(key);
-    // While another connection is down, an answer on this one says nothing new.
+    // A success here does not change the overall state while another connection is down.
     if ((wasUnread || wasInTrouble) && !this.#state.isDownWithoutReason) this.#state.note();
   }
 
@@ -189,7 +201,7 @@ export class ConnectionState {
     }
     const known = this.#state.causeOf(reason);
     if (known === "CLOSED") {
-      // The connection or its next attempt brings the reason.
+      // The connection's error event or the reconnect attempt will supply the reason.
       this.#unread.add(partition);
     } else if (!this.isDown) {
       this.troubles.set(script === PULL ? partition : script, known);

@@ -11,12 +11,12 @@ import type { ScriptName } from "./scripts.js";
 /** A script that appends to the log, with its arguments. */
 interface Mutation {
   readonly script: ScriptName;
-  /** The attempt, for the error: "revoke a session". */
+  /** The action for error messages, such as "revoke a session". */
   readonly attempt: string;
   readonly partition: number;
-  /** The keys after the head. */
+  /** The script's keys, apart from the partition's head key, which always comes first. */
   readonly keys: readonly string[];
-  /** The `command` of the script, as JSON. Undefined members are absent there. */
+  /** The script's `command` argument. It is sent as JSON, which omits undefined properties. */
   readonly command: object;
   readonly facts?: Buffer | undefined;
 }
@@ -48,7 +48,7 @@ export async function mutateSession(
   return await mutate(link, { partition, keys, ...mutation });
 }
 
-/** Encodes a request as the scripts take it. */
+/** Encodes the idempotency key and the digest of the arguments for a script. */
 export function encodeRequest(request: RequestRecord | undefined): object {
   return request === undefined ? {} : { request: request.key, arguments: request.argumentsDigest };
 }
@@ -68,13 +68,16 @@ function ownerOf(tenantId: string, subject: string): string {
   return subject === "" ? "" : keyDigest(tenantId, subject);
 }
 
-/** Encodes the facts that validations check requirements against. */
+/**
+ * Encodes the authentication data (AAL, AMR and age) that validations check requirements against.
+ */
 export function encodeChecked({ aal, amr, authenticationAgeMs }: StatedFacts): object {
   return { aal, amr: JSON.stringify(amr), auth: authenticationAgeMs };
 }
 
 /**
- * Encodes a cause. The reason for administrators goes to the audit trail; no script decides by it.
+ * Encodes the cause of a revocation. `reasonAdmin` is left out because only the audit trail needs
+ * it; see `RedisLink.auditArgument`.
  */
 export function encodeCause({ reason, initiatingEntity, reasonUser }: RevocationCause): object {
   return { reason, entity: initiatingEntity, user: reasonUser };
@@ -107,7 +110,7 @@ export function encodeScope(scope: RevocationScope): object {
   }
 }
 
-/** The error of a reply whose status its script's header does not list. */
+/** Creates the error for a reply status that the script's header does not document. */
 export function unexpected(script: ScriptName, status: string): Error {
   return new Error(
     `The Redis script ${script} returned the unknown status ${JSON.stringify(status)}`,

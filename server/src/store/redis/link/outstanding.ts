@@ -3,48 +3,54 @@ import { Node, Yallist } from "yallist";
 import type { Clock, Timer } from "../../../base/clock.js";
 
 /*
- * Counts the calls that Redis has not answered yet on one connection.
+ * Tracks the calls on one connection to which Redis has not replied yet.
  *
- * A call is outstanding until its reply was read or its connection is gone. Its caller waits
- * for less: the end of that wait ends none of Redis's work, so it does not end the counting.
+ * A call is outstanding until its reply arrives or the connection closes. Its caller may time out
+ * earlier, but Redis still has to do the work, so the call keeps counting.
  *
- * Redis answers in order. Where one call waits for longer than its caller did, whatever is
- * sent now would wait behind it, and its caller would not know what became of it. So there
- * Redis counts as silent, until that reply is read.
+ * Redis replies in order. Once a call has timed out, any new call would queue behind it and
+ * probably time out too, with an unknown outcome. Redis therefore counts as "silent" until the
+ * overdue reply arrives, and new calls are rejected without being sent.
  */
 
-/** The options of the count. */
+/** The options of `Outstanding`. */
 interface OutstandingOptions {
   readonly clock: Clock;
-  /** The longest that a caller waits, in ms. */
+  /** The timeout for callers, in ms. */
   readonly waitMaxMs: number;
 }
 
 /** A call that was sent. */
 interface SentCall {
-  /** The queue in which Redis answers it: of a cluster, each node has its own. */
+  /**
+   * Identifies the ordered queue of replies that the call is in. Cluster nodes reply independently
+   * of each other.
+   */
   readonly queue: number;
   readonly weight: number;
 }
 
-/** A call that somebody waits for. */
+/** A sent call, with the state of its caller's timeout. */
 interface WaitedCall extends SentCall {
   readonly sentAtMs: number;
-  /** Ends the wait of its caller. */
+  /** Rejects the caller's promise. */
   readonly giveUp: (error: Error) => void;
-  /** True once nobody waits any more. */
+  /** True once the caller has timed out. */
   isLate: boolean;
 }
 
-/** The calls that a connection has outstanding. */
+/** Counts the outstanding calls of one connection and enforces their timeout. */
 export class Outstanding {
   readonly #clock: Clock;
   readonly #waitMaxMs: number;
-  /** The number of calls, by queue, for which nobody waits any more. */
+  /** The number of calls per queue that have timed out and still have no reply. */
   readonly #late = new Map<number, number>();
-  /** Those that somebody waits for, in the order in which they were sent. */
+  /** The calls that have not timed out, in the order in which they were sent. */
   readonly #waited = new Yallist<WaitedCall>();
-  /** One timer, for the first of them: a timer for each call costs more than all the rest here. */
+  /**
+   * A single timer for the oldest call. A timer per call would cost more than the rest of this
+   * class.
+   */
   #timer: Timer | undefined;
   #weight = 0;
   #leastWaitMs = Infinity;
@@ -54,17 +60,20 @@ export class Outstanding {
     this.#waitMaxMs = waitMaxMs;
   }
 
-  /** The weight of all calls that are outstanding. */
+  /** The total weight of the outstanding calls. A call weighs 1 per session that it handles. */
   get weight(): number {
     return this.#weight;
   }
 
-  /** True if a queue owes an answer for longer than a caller waits. */
+  /** True if a call in this queue has timed out and its reply has still not arrived. */
   isSilent(queue: number): boolean {
     return this.#late.size > 0 && this.#late.has(queue);
   }
 
-  /** Returns the least time that an answer took since this was asked last, in ms; 0: none came. */
+  /**
+   * Returns the lowest reply latency since the previous call of this method, in ms, or 0 if no
+   * reply arrived.
+   */
   takeLeastWaitMs(): number {
     const leastMs = this.#leastWaitMs;
     this.#leastWaitMs = Infinity;
@@ -72,8 +81,8 @@ export class Outstanding {
   }
 
   /**
-   * Counts a call until `reply` settles, and passes it on. Rejects before that where the
-   * longest wait is over.
+   * Counts a call until `reply` settles, and returns that reply. Rejects earlier if `waitMaxMs`
+   * passes first.
    */
   async watch<Reply>({ queue, weight }: SentCall, reply: Promise<Reply>): Promise<Reply> {
     const sentAtMs = this.#clock.monotonicMs();
@@ -119,7 +128,8 @@ export class Outstanding {
     this.#timer = this.#clock.setTimer(Math.max(0, leftMs), () => {
       this.#timer = undefined;
       const latestMs = this.#clock.monotonicMs() - this.#waitMaxMs;
-      // A late event loop is no silent Redis: what has arrived is read before this runs.
+      // The timer may have fired because this process was stalled. setImmediate lets replies that
+      // have already arrived be read first.
       setImmediate(() => {
         this.#giveUp(latestMs);
         this.#arm();
@@ -127,7 +137,7 @@ export class Outstanding {
     });
   }
 
-  /** Ends the wait for the calls that were sent until an instant. */
+  /** Times out the calls that were sent at or before `latestMs`. */
   #giveUp(latestMs: number): void {
     while (this.#waited.head !== undefined) {
       const call = this.#waited.head.value;
@@ -135,7 +145,7 @@ export class Outstanding {
       this.#waited.removeNode(this.#waited.head);
       call.isLate = true;
       this.#countLate(call.queue, 1);
-      // In the words of the driver, which redis-error.ts and failure-reason.ts know.
+      // Use the driver's own timeout message, which redis-error.ts and failure-reason.ts recognize.
       call.giveUp(new Error("Command timed out"));
     }
   }

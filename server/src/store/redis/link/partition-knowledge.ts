@@ -6,55 +6,65 @@ import { type Reply, ReplyList } from "../reply/reply.js";
 import type { EventMemory } from "./event-memory.js";
 
 /*
- * Keeps what this replica was told of each partition: its time, the latest place of its log, and
- * its latest events. Every answer tells time and place, and every script is given both, so that
- * neither goes back unseen: not by a clock that is set back, not by older data that takes the
- * place of newer, not by a primary that was replaced.
+ * Tracks what this authority instance has learned about each partition: its time, the latest
+ * revision of its log, and its recent events.
  *
- * All connections to Redis share this knowledge, because two of them can lead to two primaries.
- * What one is told holds the other to it. And a partition that is closed on one connection is
- * closed on all, each until a pull has succeeded there.
+ * Every script reply includes the time and the revision, and every script call sends the latest
+ * known values back. Neither can therefore move backwards unnoticed, whether a clock is set back, a
+ * backup is restored, or an old primary keeps responding after a failover.
+ *
+ * All Redis connections share this state, because after a failover they may lead to different
+ * primaries. Replies on one connection are checked against what the other has seen. A partition
+ * that is closed (see redis-link.ts) is closed on every connection, and reopens on each one after a
+ * successful pull there.
  */
 
-/** A place of a log. */
+/** A revision without its partition number. */
 interface LogPosition {
   readonly generation: number;
   readonly sequence: number;
 }
 
-/** The latest place of a log, and the circumstances in which it was seen. */
+/** The latest known revision of a partition's log, and when and where it was seen. */
 interface Sighting {
   generation: number;
   sequence: number;
-  /** The replication id under which it was pulled last; undefined before the first pull. */
+  /** Redis's replication id at the last pull, or undefined before the first pull. */
   replicationId: string | undefined;
-  /** The monotonic instant of the last answer that told a place not older. */
+  /** The monotonic time of the last reply whose revision was not older than the known one. */
   seenAtMs: number;
-  /** The monotonic instant of the last pull. */
+  /** The monotonic time of the last pull. */
   pulledAtMs: number;
   /** The partition's time at the last pull, in ms; undefined before the first. */
   pulledNowMs: number | undefined;
   /**
-   * The last place of the log that was followed before, where the Redis of this one had nothing
-   * of it. A name may have led to the wrong Redis, and the replica may go back.
+   * The last revision seen on the previous Redis, if the current Redis has no trace of that log.
+   * The host name may have resolved to the wrong server, so the instance may return to the previous
+   * one.
    */
   left: LogPosition | undefined;
 }
 
-/** The history of a log as a replica saw it last, which a pull compares with what Redis holds. */
+/**
+ * The state of a log as this instance last saw it. The pull script compares it with what Redis has
+ * now.
+ */
 interface SeenHistory extends LogPosition {
   readonly rid: string | undefined;
-  /** The ms since. */
+  /** The time since the revision was last seen, in ms. */
   readonly unseen: number;
   readonly left: LogPosition | undefined;
   /** The partition's time at the last pull, in ms. */
   readonly pulled: number | undefined;
 }
 
-/** The findings of a pull about the history of a log; the header of pull_revocations has the words. */
+/**
+ * What a pull found out about the log. The header of `pull_revocations.lua` lists the values of
+ * `found`.
+ */
 interface FoundHistory {
   readonly replicationId: string;
-  /** The generation of the head that the pull told. */
+  /** The generation of the head that the pull returned. */
   readonly generation: number;
   readonly found: string;
 }
@@ -64,9 +74,9 @@ interface Known {
   readonly log: Sighting;
 }
 
-/** The knowledge that a replica has of all partitions. */
+/** This authority instance's view of all partitions, shared by its Redis connections. */
 export class PartitionKnowledge {
-  /** The latest events, which are replayed where a history lacks them. */
+  /** The recent events, which are replayed if Redis loses them. */
   readonly events: EventMemory;
   readonly #clock: Clock;
   readonly #known: readonly Known[];
@@ -89,24 +99,33 @@ export class PartitionKnowledge {
     }));
   }
 
-  /** Tells how often a partition was closed. A pull that began before the last time opens nothing. */
+  /**
+   * Returns how often a partition has been closed. A pull that started before the latest closing
+   * does not reopen it.
+   */
   closings(partition: number): number | undefined {
     return this.#closings[partition];
   }
 
-  /** Closes a partition on every connection: it may have another primary, or another history. */
+  /** Closes a partition on every connection, because its primary or its data may have changed. */
   close(partition: number): void {
     this.#closings[partition] = (this.#closings[partition] ?? 0) + 1;
   }
 
-  /** Makes the last arguments of every script: the time's floor, and the latest place. */
+  /**
+   * Returns the trailing arguments of every script: the lower bound on the time, and the latest
+   * known revision.
+   */
   arguments(partition: number): readonly [floorMs: number, generation: number, sequence: number] {
     const { floor, log } = this.#of(partition);
     const floorMs = Math.max(0, floor.at(this.#clock.monotonicMs()));
     return [floorMs, log.generation, log.sequence];
   }
 
-  /** Takes in the envelope of a reply, at its receipt, and returns the script's own reply. */
+  /**
+   * Records the time, revision and events that wrap every reply, and returns the script's own
+   * result. Call it as soon as the reply arrives.
+   */
   open(partition: number, envelope: Reply): Reply {
     if (!isEnvelope(envelope)) {
       throw new TypeError(
@@ -121,7 +140,7 @@ export class PartitionKnowledge {
       floor.raise(nowMs, monotonicMs);
     }
     if (typeof generation === "number" && typeof sequence === "number") {
-      // In another generation nothing is answered before what is lost there was replayed.
+      // A new generation may have lost events. Close the partition until they have been replayed.
       if (generation > log.generation && log.generation > 0) this.close(partition);
       see(log, { generation, sequence, atMs: monotonicMs });
     }
@@ -134,8 +153,9 @@ export class PartitionKnowledge {
   }
 
   /**
-   * Notes the generation of the history that told events. Where a later one was found before they
-   * came, a replaced primary may have told them, and its successor lacks them.
+   * Records which generation delivered some events. If a newer generation is already known, they
+   * may have come from a replaced primary and be missing on its successor, so the partition is
+   * closed for a replay.
    */
   noteSource(partition: number, generation: number): void {
     if (generation < this.#of(partition).log.generation) {
@@ -144,7 +164,7 @@ export class PartitionKnowledge {
     }
   }
 
-  /** Tells the time of the partition that is least far on; this machine's before any was told. */
+  /** Returns the earliest time of all partitions, or this machine's time before the first reply. */
   now(): number {
     const monotonicMs = this.#clock.monotonicMs();
     const floors = this.#known.map(({ floor }) => floor.at(monotonicMs)).filter(Number.isFinite);
@@ -152,19 +172,22 @@ export class PartitionKnowledge {
   }
 
   /**
-   * Computes what a new generation has to be above: every one that was seen, and this machine's
-   * time, because a Redis that was restored may have a slow clock and clients of the time before.
+   * Returns the value that a new generation must exceed: the highest generation seen, or this
+   * machine's time in microseconds if that is higher. A restored Redis may have a slow clock, while
+   * clients still hold revisions from before the restore.
    */
   generation(partition: number): number {
     return Math.max(this.#of(partition).log.generation, this.#clock.wallMs() * 1_000);
   }
 
-  /** True if the log was pulled within that time: the replica would know of data that was restored. */
+  /**
+   * True if this instance pulled the log within `withinMs`, and so would have noticed a restore.
+   */
   isFollowed(partition: number, withinMs: number): boolean {
     return this.#clock.monotonicMs() - this.#of(partition).log.pulledAtMs <= withinMs;
   }
 
-  /** Tells the history that the log was seen in. */
+  /** Returns the state of the partition's log as this instance last saw it. */
   history(partition: number): SeenHistory {
     const { log } = this.#of(partition);
     return {
@@ -178,9 +201,11 @@ export class PartitionKnowledge {
   }
 
   /**
-   * Notes what a pull found, and what was known when it was sent. A pull opens what it has to, so
-   * its generation is older only where the other connection has found a successor meanwhile. Nothing is
-   * noted then: the replaced primary would pass for the one that was seen last.
+   * Records the result of a pull. `before` is the state that was known when the pull was sent.
+   *
+   * A pull starts a new generation if one is needed, so it returns an outdated one only if the
+   * other connection has reached a new primary in the meantime. Such a result is ignored, because
+   * it would record the old primary as the most recently seen one.
    */
   notePull(partition: number, pulled: FoundHistory, before: SeenHistory): void {
     const { replicationId, found, generation } = pulled;
@@ -209,7 +234,7 @@ export class PartitionKnowledge {
   }
 }
 
-/** Notes a place. An answer that was overtaken tells an older one, which changes nothing. */
+/** Records a revision, unless a newer one is already known from a reply that arrived earlier. */
 function see(
   log: Sighting,
   { generation, sequence, atMs }: { generation: number; sequence: number; atMs: number },

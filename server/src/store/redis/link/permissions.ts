@@ -16,7 +16,7 @@ import { loadScript, primariesOf, SCRIPT_NAMES, type ScriptClient } from "./scri
 export interface PermissionQuery {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
-  /** Undefined: the default user. */
+  /** The Redis user name, or undefined for the default user. */
   readonly user: string | undefined;
   /** True if no audit trail is written. */
   readonly noAudit: boolean | undefined;
@@ -24,7 +24,7 @@ export interface PermissionQuery {
 
 /** The permissions that are missing. */
 export interface Denial {
-  /** Their names, separated by commas. */
+  /** The names of the missing permissions, separated by commas. */
   readonly names: string;
   /** True if sessions cannot be served without them. */
   readonly isBlocking: boolean;
@@ -37,7 +37,9 @@ interface Need {
   readonly name: string;
   /** The ACL rule that grants it. */
   readonly rule: string;
-  /** The command with enough arguments to be run: Redis may crash if there are too few. */
+  /**
+   * The command with placeholder arguments for the ACL check. Redis may crash if there are too few.
+   */
   readonly words: readonly string[];
 }
 
@@ -64,7 +66,8 @@ export async function findDenial(query: PermissionQuery): Promise<Denial | undef
     missing = (await Promise.all(nodes.map((node) => missingOn(node, keys, needs)))).flat();
   } catch (error) {
     if (replyCode(error) !== "NOPERM") throw error;
-    // This may be a read-only user of the doctor. An authority without EVAL fails its pulls anyway.
+    // The doctor may be using a read-only user. An authority without EVAL cannot read the log, so
+    // it becomes unready anyway.
     const message =
       "the Redis user's permissions cannot be checked without EVAL, which the authority " +
       `also needs. Run: ACL SETUSER ${user} +eval`;
@@ -102,7 +105,10 @@ async function missingOn(node: Redis, keys: KeySpace, needs: readonly Need[]): P
   );
 }
 
-/** Runs a PUBLISH that is known to be denied: only its error tells the channel from the command. */
+/**
+ * Runs a PUBLISH that is known to be denied, because only its error shows whether the channel or
+ * the command is forbidden.
+ */
 async function isChannelDenied(node: Redis, channel: string): Promise<boolean> {
   return await node.publish(channel, "-").then(
     () => false,
@@ -113,7 +119,10 @@ async function isChannelDenied(node: Redis, channel: string): Promise<boolean> {
   );
 }
 
-/** Lists what the store uses: the commands of its scripts, and how it loads them and listens. */
+/**
+ * Lists the permissions that the store uses: the commands in its scripts, and those for loading
+ * scripts, WAIT and Pub/Sub.
+ */
 function needsOf(keys: KeySpace): readonly Need[] {
   const sources = SCRIPT_NAMES.map(loadScript).join("\n");
   const called = [...sources.matchAll(/redis\.p?call\(\s*'([A-Z]+)'/g)].flatMap(

@@ -15,15 +15,15 @@ import { type LinkOptions, RedisLink } from "./redis-link.js";
 import { preloadScripts, type ScriptClient } from "./scripts.js";
 
 /*
- * Holds the two connections to Redis.
+ * Manages the two connections on which scripts run.
  *
- * A connection brings replies in the order of the calls, so that a short one waits for all the
- * megabytes before it. On the connection for revocations there are none: only revocations go there,
- * and the pulls that read the head of the log or open a partition. Everything else shares the
- * connection for calls, whatever walks or reads far back included.
+ * Redis replies in request order, so a small reply waits behind any large ones. To keep revocations
+ * fast, the `revocations` connection carries only revocations and the pulls that read recent events
+ * or open a partition. Everything else, including scans and reads of old events, uses the `calls`
+ * connection.
  *
- * Two connections can lead to two primaries, after a failover. `PartitionKnowledge` is what
- * the connections share, and holds each to what the other was told.
+ * After a failover, the two connections may lead to different primaries. They share one
+ * `PartitionKnowledge`, which checks the replies on each against what the other has seen.
  */
 
 /** The options of both connections. */
@@ -33,24 +33,24 @@ interface RedisConnectionsOptions extends Omit<
 > {
   readonly target: RedisTarget;
   readonly connection: Omit<ConnectionOptions, "name">;
-  /** Told how every connection and script fares. */
+  /** Receives the outcome of every connection attempt and script, for logging. */
   readonly states: LinkState;
-  /** Called when a connection has come up, also again. */
+  /** Called whenever a connection becomes ready, including after a reconnect. */
   readonly onReady: () => void;
-  /** Called when a cluster has other nodes than before, or other primaries. */
+  /** Called when the nodes or primaries of a cluster may have changed. */
   readonly onNodes: () => void;
 }
 
 /** The connections to Redis. */
 export class RedisConnections {
-  /** The connection for everything that is no revocation. */
+  /** The connection for everything except revocations. */
   readonly calls: RedisLink;
-  /** The connection for revocations, and of pulls that read the head or open a partition. */
+  /** The connection for revocations, and for pulls that read recent events or open a partition. */
   readonly revocations: RedisLink;
   /** The client behind `calls`, for requests about Redis itself. */
   readonly client: ScriptClient;
   readonly #clients: readonly ScriptClient[];
-  /** The connections whose Redis has all scripts. */
+  /** The connections on which all scripts have been loaded into Redis. */
   readonly #prepared = new Set<ScriptClient>();
   #databaseError: DatabaseError | undefined;
 
@@ -63,11 +63,11 @@ export class RedisConnections {
   }
 
   /**
-   * Connects, and waits for that a while. Later the connections come up by themselves.
-   * Rejects only if Redis refuses the database.
+   * Connects, waiting at most `CONNECT_TIMEOUT_MS`. After that, the driver keeps trying in the
+   * background. Rejects only if Redis refuses to select the database.
    */
   async connect(): Promise<void> {
-    // The driver asks Sentinels that are away on and on before it gives up.
+    // Set a deadline, because the driver keeps retrying unreachable Sentinels.
     const deadlineMs = systemClock.monotonicMs() + CONNECT_TIMEOUT_MS;
     await within(deadlineMs, this.#connectAll());
     if (this.#databaseError !== undefined) throw this.#databaseError;
@@ -81,7 +81,7 @@ export class RedisConnections {
     );
   }
 
-  /** Has Redis know the scripts. One that loads its data takes none yet, and this rejects. */
+  /** Loads the scripts into Redis if necessary. Rejects while Redis is still loading its data. */
   async prepare(): Promise<void> {
     await Promise.all(
       this.#clients.map(async (client) => {
@@ -90,7 +90,10 @@ export class RedisConnections {
     );
   }
 
-  /** Tells the state of both connections: a partition is open that is so on each. */
+  /**
+   * Returns the combined state of both connections. A partition counts as open only if it is open
+   * on both.
+   */
   condition(): Pick<StoreCondition, "isConnected" | "openPartitions" | "outstanding" | "breaks"> {
     const links = [this.calls, this.revocations];
     const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
@@ -122,7 +125,7 @@ export class RedisConnections {
       this.#prepare(client).catch(ignore);
       onReady();
     });
-    // A node that comes back, or a replica that becomes a primary, knows no script.
+    // A restarted node or a promoted Redis replica may not have the scripts.
     for (const event of ["+node", "refresh"]) {
       client.on(event, () => {
         this.#prepared.delete(client);
@@ -157,8 +160,8 @@ function makeLink(
 }
 
 /**
- * Ends a connection. One that is not up has no calls in flight, and may never say
- * that it ended; one that is up may have a dead peer, which never says so either.
+ * Closes a connection without waiting for the peer, which may be dead. A client that is not ready
+ * has no calls in flight and may never emit `end`, so it is not awaited.
  */
 export async function disconnect(client: ScriptClient | undefined): Promise<void> {
   if (client?.status !== "ready" || !("stream" in client)) {
@@ -173,8 +176,8 @@ export async function disconnect(client: ScriptClient | undefined): Promise<void
 }
 
 /**
- * Records a connection's errors, disconnects and reconnects in its state.
- * An error that nobody listens to is printed by the driver, with its text.
+ * Records a connection's errors, disconnects and reconnects in its state. Without an error
+ * listener, the driver would print the full errors.
  */
 function trackState(client: ScriptClient, state: ConnectionState): void {
   for (const event of ["error", "node error", "sentinelError"]) {
@@ -193,5 +196,6 @@ function trackState(client: ScriptClient, state: ConnectionState): void {
 }
 
 function ignore(): void {
-  // A connection that fails tells why by its events, and a script that is unknown is sent again.
+  // Connection failures are reported through events, and a script that failed to load is sent again
+  // on its first use.
 }

@@ -1,25 +1,29 @@
 import { StoreFullError, StoreUnavailableError } from "../../store-error.js";
 
 /*
- * Turns the errors of the Redis library into those of the store; none gets past here.
+ * Converts errors of the Redis driver into store errors. No driver error may escape from the store.
  *
- * A `ReplyError` carries the command with all its arguments as enumerable fields, and
- * a logger prints those: digests, subjects and facts would be in the log. So only the
- * first word of Redis's answer goes on.
+ * A `ReplyError` has the command and all its arguments as enumerable fields, so a logger would
+ * print digests, subjects and session data. Only the first word of Redis's reply is kept.
  *
- * The error also tells if the effect may have happened. Redis checks a script's flags
- * before it starts it, so a refusal of the whole script applied nothing; and nothing
- * was applied where the connection was not ready. A script that a moving slot stops on its way
- * has read and not written (docs/internals/storage.md). After a timeout or a broken
- * connection nobody knows, and the error says so.
+ * Each error also states whether the operation may have been applied. Nothing was applied if the
+ * connection was not ready, or if Redis rejected the script before starting it, based on the
+ * script's flags. A script that a slot migration interrupts has only read data
+ * (docs/internals/storage.md). After a timeout or a broken connection, the outcome is unknown.
  */
 
-/** A script refused a history that the replica has not opened. Once it has, the call can be made again. */
+/**
+ * A script found that Redis's log is not the one that this instance verified. The call can be
+ * retried after a pull has reopened the partition.
+ */
 export class HistoryChangedError extends StoreUnavailableError {}
 
-/** Redis answered, and does not prove that its replicas follow it: another may have taken its place. */
+/**
+ * Redis replied, but there is no recent proof that its replicas still follow it, so it may have
+ * been replaced as primary.
+ */
 export class UnprovenError extends StoreUnavailableError {
-  /** The reason, as failure-reason.ts names it. */
+  /** The reason code, which `failureReason` reads for the log. */
   readonly code: string;
 
   constructor(attempt: string, code: "NOREPLICAS" | "TIMEOUT") {
@@ -35,7 +39,10 @@ export class UnprovenError extends StoreUnavailableError {
   }
 }
 
-/** The codes with which Redis refuses to start a script, or a script refuses by itself. */
+/**
+ * The error codes with which Redis rejects a script, or a script rejects a call, without applying
+ * anything.
+ */
 const REFUSALS = new Set([
   "ASK",
   "BUSY",
@@ -58,13 +65,13 @@ const REFUSALS = new Set([
   "WRONGPASS",
 ]);
 
-/** Messages of the library for a command that it did not send. */
+/** Parts of the driver's error messages for commands that it never sent. */
 const NEVER_SENT = ["enableOfflineQueue", "offline queue", "Failed to refresh slots cache"];
 
-/** The words that the driver puts before an error of a cluster where it follows no redirection. */
+/** The prefix that the driver adds to cluster errors, because redirections are turned off. */
 const NOT_FOLLOWED = "Too many Cluster redirections. Last error: ";
 
-/** Reads the first word of Redis's answer; undefined where it was not Redis that failed. */
+/** Returns the code (the first word) of a Redis error reply, or undefined for any other error. */
 export function replyCode(error: unknown): string | undefined {
   if (!(error instanceof Error)) {
     return undefined;
@@ -77,7 +84,10 @@ export function replyCode(error: unknown): string | undefined {
   return error.name === "ReplyError" ? codeOf(message) : undefined;
 }
 
-/** Redis's words for a key of a script that is on another node, or in none, while its slot moves. */
+/**
+ * Part of Redis's error for a script that accesses a key which is not on this node during a slot
+ * migration.
+ */
 const ELSEWHERE = "non local key in a cluster node";
 
 function codeOf(answer: string): string {
@@ -85,19 +95,25 @@ function codeOf(answer: string): string {
   return /^[A-Z]+/.exec(answer)?.[0] ?? "ERR";
 }
 
-/** Reads what the driver says, without the words that it puts before. */
+/** Returns an error's message without the prefixes that the driver adds. */
 export function driverMessage(error: unknown): string {
   return error instanceof Error
     ? error.message.replace(NOT_FOLLOWED, "").replace(/^(?:Reply)?Error: /, "")
     : "";
 }
 
-/** True if the code tells that a slot of the cluster is being moved, and that nothing was applied. */
+/**
+ * True if the code means that a cluster slot is moving or unavailable, and that nothing was
+ * applied.
+ */
 function isMovingSlot(code: string | undefined): boolean {
   return code === "TRYAGAIN" || code === "ASK" || code === "MOVED" || code === "CLUSTERDOWN";
 }
 
-/** True if a call waits for a moving slot. A shared one does not wait for the keys of some. */
+/**
+ * True if the call should be retried because its slot is moving. A batch is not retried after
+ * TRYAGAIN, which may concern only some of its keys; its caller splits it instead.
+ */
 export function isTriedAgain(call: { readonly isShared?: boolean }, code?: string): boolean {
   return code === "TRYAGAIN" ? call.isShared !== true : isMovingSlot(code);
 }
@@ -107,15 +123,18 @@ export function isRefusal(code: string | undefined): boolean {
   return code !== undefined && REFUSALS.has(code);
 }
 
-/** The codes that tell that a partition may have another primary, or another history. */
+/** The codes that indicate that a partition's primary or data may have changed. */
 const CHANGES = new Set(["CLOSED", "DEPOSED", "MOVED", "NOTPRIMARY", "READONLY"]);
 
-/** True if the code tells that the partition may have another primary or history now. */
+/** True if the code indicates that the partition's primary or data may have changed. */
 export function isChangeOfPrimary(code: string | undefined): boolean {
   return code !== undefined && CHANGES.has(code);
 }
 
-/** Turns any failure of a Redis call into an error of the store, with nothing of its arguments. */
+/**
+ * Converts any failure of a Redis call into a store error that contains none of the call's
+ * arguments.
+ */
 export function toStoreError(attempt: string, error: unknown): Error {
   if (error instanceof StoreUnavailableError || error instanceof StoreFullError) {
     return error;
@@ -150,12 +169,12 @@ export function toStoreError(attempt: string, error: unknown): Error {
     : new StoreUnavailableError(`Cannot ${attempt}: the connection to Redis broke`, "unknown");
 }
 
-/** Makes the error of a call that was not sent. */
+/** Creates the error for a call that was not sent because there is no connection. */
 export function notReady(attempt: string): StoreUnavailableError {
   return new StoreUnavailableError(`Cannot ${attempt}: there is no connection to Redis`, "no");
 }
 
-/** Makes the error of a call that was not sent, because others wait already. */
+/** Creates the error for a call that was not sent because an earlier reply is overdue. */
 export function silent(attempt: string): StoreUnavailableError {
   return new StoreUnavailableError(
     `Cannot ${attempt}: Redis has not replied to an earlier request within ` +
@@ -164,7 +183,10 @@ export function silent(attempt: string): StoreUnavailableError {
   );
 }
 
-/** Corrects the error of a pull that a call waited for: the call's own script was not sent. */
+/**
+ * Marks the error of a pull as "not applied" for a call that was waiting for that pull, because the
+ * call's own script was never sent.
+ */
 export function withNothingApplied(error: unknown): unknown {
   return error instanceof StoreUnavailableError
     ? new StoreUnavailableError(error.message, "no")

@@ -26,33 +26,37 @@ import { ReplicaProofs } from "./replica-proofs.js";
 import { callScript, type ScriptCall, type ScriptClient, type ScriptName } from "./scripts.js";
 
 /*
- * Runs the script calls of one connection to Redis; nothing else in the store waits for Redis.
+ * Runs all script calls on one Redis connection.
  *
- * A partition is *closed* until a pull of it has succeeded on the present connection.
- * A new connection may lead to another primary, or to the same one restarted from an
- * older file. Until a pull has compared the replication id, and opened a generation
- * where it has to, an answer could say "valid, as of revision r" in a history in which
- * r never happened. After a break all partitions are closed again, on the other connection too;
- * after a refusal that only a replica or an emptied Redis gives, that one is. All calls that
- * wait for a partition share one pull. A call in an open partition costs one look at a list.
+ * A partition is *closed* until a pull (a read of its revocation log) has succeeded on the current
+ * connection. A new connection may lead to another primary, or to the same one restarted from an
+ * older file. The pull compares Redis's replication id and starts a new generation if necessary.
+ * Without it, a reply could say "valid as of revision r" although this Redis never had revision r.
  *
- * Where Redis owes an answer for longer than a caller waits, new calls fail at once, and
- * nothing of them is sent: each would only add to what it has to do.
+ * A disconnect closes all partitions, on the other connection too. An error that indicates a Redis
+ * replica or an emptied Redis closes only the affected partition. All calls that wait for a
+ * partition share one pull. For an open partition, the check is just an array lookup.
  *
- * Writes to the socket are held back to the end of the turn: one system call for all its
- * commands instead of one for each, which is worth more than anything else on the hot path.
+ * While a reply is overdue, new calls fail immediately without being sent, because they would only
+ * add to Redis's backlog.
+ *
+ * Socket writes are buffered until the end of the event loop turn, so that its commands share one
+ * system call. This is the most valuable optimization on the hot path.
  */
 
-/** The most attempts to open a partition: a cluster that learns its slots breaks a few times. */
+/**
+ * The maximum number of attempts to open a partition. A cluster client's slot refreshes can
+ * interrupt a few.
+ */
 const OPEN_ATTEMPTS_MAX = 3;
 
-/** The least time between two departures from a replaced primary, in ms. */
+/** The minimum time between two forced reconnects away from a replaced primary, in ms. */
 const DEPARTURE_INTERVAL_MS = 2_000;
 
-/** The scripts that open a partition, and cannot wait for its opening. */
+/** The scripts that open a partition, and therefore must not wait for it to be open. */
 const OPENING: ReadonlySet<ScriptName> = new Set(["pull_revocations", "reassert_events"]);
 
-/** Another way to an answer where Redis refused with a code; undefined: there is none. */
+/** Returns a fallback reply for a Redis error code, or undefined if there is no fallback. */
 type OtherWay = (code: string) => Promise<Reply> | undefined;
 
 /** The options of a link. */
@@ -60,18 +64,18 @@ export interface LinkOptions {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
   readonly logRetention: number;
-  /** True if appends tell the channel. */
+  /** True if scripts publish a Pub/Sub notification when they append an event. */
   readonly pubSub: boolean;
-  /** Measures each script, from sending it to its answer. */
+  /** Records the latency of each script, from sending it to receiving the reply. */
   readonly meter: { readonly clock: Clock; readonly command: MeterCommand } | undefined;
   /** Entries kept in each stream of the audit trail. */
   readonly auditLength: number;
   readonly knowledge: PartitionKnowledge;
-  /** Told how every script ended. */
+  /** Receives the outcome of every script, for logging. */
   readonly state: ConnectionState;
-  /** The time that a caller waits for an answer, in ms. */
+  /** The time that a caller waits for a reply, in ms. */
   readonly waitMaxMs: number;
-  /** Tells if a partition is open on the other connection. */
+  /** Returns true if the partition is open on the other connection. */
   readonly isOpenElsewhere: (partition: number) => boolean;
   /** Called when Redis denies a command to the user. */
   readonly onDenied: () => void;
@@ -80,25 +84,31 @@ export interface LinkOptions {
 /** A call of a script in a partition. */
 export interface LinkCall extends ScriptCall {
   readonly partition: number;
-  /** The attempt, for the error: "validate a token". */
+  /** The action for error messages, such as "validate a token". */
   readonly attempt: string;
-  /** The number of sessions that it is about. @default 1 */
+  /** The number of sessions that the call handles. @default 1 */
   readonly weight?: number;
-  /** True if it is split, not tried again, where a moving slot lacks some of its keys. @default false */
+  /**
+   * True for a batch, which its caller splits instead of retrying if a slot migration has moved
+   * some of its keys. @default false
+   */
   readonly isShared?: boolean;
 }
 
-/** The way to Redis for every script. */
+/** Runs scripts on one Redis connection, and only in partitions whose log has been verified. */
 export class RedisLink {
   readonly keys: KeySpace;
   /** The first arguments of every script that uses the log. */
   readonly logArguments: readonly (string | number)[];
   /** Entries kept in each stream of the audit trail. */
   readonly auditLength: number;
-  /** The time and the log of each partition, as answers told them. */
+  /** The latest time and revision of each partition, as reported in Redis's replies. */
   readonly knowledge: PartitionKnowledge;
   readonly #client: ScriptClient;
-  /** For each partition, how often it had been closed when a pull opened it here. */
+  /**
+   * For each partition, the value of `knowledge.closings` when a pull last opened it on this
+   * connection.
+   */
   readonly #openedAfter: (number | undefined)[] = [];
   readonly #opening = new Map<number, Promise<void>>();
   #openPartition: ((partition: number) => Promise<void>) | undefined;
@@ -136,12 +146,12 @@ export class RedisLink {
     }
   }
 
-  /** The calls that are sent and not answered. */
+  /** The calls that have been sent and have no reply yet. */
   get outstanding(): Pick<Outstanding, "weight" | "takeLeastWaitMs"> {
     return this.#outstanding;
   }
 
-  /** The number of times that the connection broke or changed hands. */
+  /** The number of disconnects and cluster topology changes on this connection. */
   get breaks(): number {
     return this.#breaks;
   }
@@ -151,12 +161,12 @@ export class RedisLink {
     return this.#client.status === "ready";
   }
 
-  /** Sets the function that opens a partition: a pull. */
+  /** Sets the function that opens a partition by pulling its log. */
   openWith(openPartition: (partition: number) => Promise<void>): void {
     this.#openPartition = openPartition;
   }
 
-  /** Makes the part of a script's command that has it write an audit entry. */
+  /** Returns the command fields that make a script write an audit entry. */
   auditArgument(origin: AuditOrigin | undefined, reasonAdmin = ""): object {
     return origin === undefined
       ? {}
@@ -171,27 +181,30 @@ export class RedisLink {
         };
   }
 
-  /** True if a partition may be answered for without a pull first. */
+  /** True if calls in the partition can run without a pull first. */
   isOpen(partition: number): boolean {
     const opened = this.#openedAfter[partition];
     return opened !== undefined && opened === this.knowledge.closings(partition);
   }
 
-  /** True if a call in the partition would be sent, and not wait for a pull or fail at once. */
+  /**
+   * True if a call in the partition would be sent now, instead of waiting for a pull or failing
+   * immediately.
+   */
   isServing(partition: number): boolean {
     return this.isConnected && this.isOpen(partition) && !this.#isSilent(partition);
   }
 
   /**
-   * Runs a script in a partition that is open, and opens it first where it is not. Rejects with
-   * an error of the store; where Redis refuses, `onRefusal` may have another way.
+   * Runs a script, after opening its partition if necessary. Rejects with a store error. If Redis
+   * replies with an error, `onRefusal` may supply a fallback reply.
    */
   async run(name: ScriptName, call: LinkCall, onRefusal?: OtherWay): Promise<Reply> {
     if (activeTraces().length > 0) {
       return await traceScript(name, call, () => this.run(name, call, onRefusal));
     }
     for (let attempt = 1; ; attempt += 1) {
-      // It may be closed again by the time that those who waited for it go on.
+      // Loop, because the partition may have been closed again before this call resumes.
       while (!this.isOpen(call.partition)) await this.ready(call.partition);
       try {
         return await this.send(name, call, onRefusal);
@@ -201,7 +214,9 @@ export class RedisLink {
     }
   }
 
-  /** Does the same also in a partition that is not open. What opens one goes this way. */
+  /**
+   * Runs a script without waiting for its partition to be open, as the scripts that open it must.
+   */
   async send(name: ScriptName, call: LinkCall, onRefusal?: OtherWay): Promise<Reply> {
     if (this.#client.status !== "ready") {
       this.#state.failed(name, call.partition, "CLOSED");
@@ -235,11 +250,12 @@ export class RedisLink {
     }
   }
 
-  /** Calls a script, and again while a moving slot refuses it. */
+  /** Calls a script, and retries it while its cluster slot is moving. */
   async #callUntilServed(name: ScriptName, call: LinkCall): Promise<Reply> {
     const endsAtMs = this.#moves.endsAtMs();
     for (;;) {
-      // Made anew for each try: an answer may have told more meanwhile.
+      // Rebuild the arguments for each attempt, because other replies may have advanced the time or
+      // revision.
       const args = [...call.args, ...this.knowledge.arguments(call.partition)];
       const reply = callScript(this.#client, name, { keys: call.keys, args });
       try {
@@ -249,11 +265,13 @@ export class RedisLink {
         );
       } catch (error) {
         const code = replyCode(error);
-        // Nobody waits for a late reply, but what it tells has happened.
+        // The reply may still arrive after a timeout. Record its revision and events, although the
+        // caller has given up.
         if (code === undefined) this.#learnLate(call.partition, reply).catch(() => undefined);
         if (!isTriedAgain(call, code) || !(await this.#moves.next(code, endsAtMs))) throw error;
         if (code === "MOVED") this.#close(call.partition);
-        // The other node's history has to be compared first, whoever found out that the slot moved.
+        // The log on the slot's new node must be verified first, even if another call detected the
+        // move.
         if (!OPENING.has(name)) await this.ready(call.partition);
       }
     }
@@ -263,7 +281,7 @@ export class RedisLink {
     this.knowledge.open(partition, await reply);
   }
 
-  /** Waits until the partition is open. All who wait share one pull. */
+  /** Waits until the partition is open. Concurrent callers share one pull. */
   async ready(partition: number): Promise<void> {
     if (this.isOpen(partition)) return;
     const pending = this.#opening.get(partition);
@@ -282,7 +300,10 @@ export class RedisLink {
     await opening;
   }
 
-  /** Pulls until no break came in between: a pull before a break proves nothing after it. */
+  /**
+   * Repeats the pull until one completes without a disconnect or closing, either of which would
+   * invalidate its result.
+   */
   async #openNow(partition: number): Promise<void> {
     for (let attempt = 0; attempt < OPEN_ATTEMPTS_MAX; attempt += 1) {
       const breaks = this.#breaks;
@@ -305,16 +326,17 @@ export class RedisLink {
   }
 
   /**
-   * Closes a partition that was open here, on every connection. One that was closed already was so for
-   * all: a connection that fails again and again does not hold up the other.
+   * Closes a partition on every connection, but only if it is open on this one. That way, a
+   * connection that keeps failing does not repeatedly block the other.
    */
   #close(partition: number): void {
     if (this.isOpen(partition)) this.knowledge.close(partition);
   }
 
   /**
-   * Connects anew. A primary that was cut off from its successor keeps its connections, while the
-   * address leads to the successor, as the other connection shows. Slots of a cluster are looked up.
+   * Reconnects, to leave a replaced primary. Such a primary keeps its connections open, although
+   * the other connection shows that the address now leads to its successor. A cluster client
+   * refreshes its slot map instead.
    */
   #leave(): void {
     const nowMs = systemClock.monotonicMs();
@@ -323,7 +345,10 @@ export class RedisLink {
     this.#client.disconnect(true);
   }
 
-  /** The queue that answers for a partition: of a cluster, one node may be silent alone. */
+  /**
+   * Returns the reply queue of a partition. In a cluster each partition has its own, because a
+   * single node can stall.
+   */
   #queueOf(partition: number): number {
     return this.#client.isCluster ? partition : 0;
   }
@@ -332,14 +357,17 @@ export class RedisLink {
     return this.#outstanding.isSilent(this.#queueOf(partition));
   }
 
-  /** Writes what is held back. For a caller that is at the end of the turn already. */
+  /**
+   * Flushes the buffered commands now. It is for callers that already run at the end of the event
+   * loop turn.
+   */
   flush(): void {
     this.#corked?.uncork();
     this.#corked = undefined;
   }
 
   #cork(): void {
-    // A cluster has a socket for each node, and chooses it later than here.
+    // A cluster client has one socket per node and picks it later, so its writes are not buffered.
     if (this.#corked || this.#client.isCluster || !("stream" in this.#client)) return;
     this.#corked = this.#client.stream;
     this.#client.stream.cork();

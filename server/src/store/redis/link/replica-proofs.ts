@@ -5,64 +5,78 @@ import { UnprovenError } from "./redis-error.js";
 import type { ScriptClient } from "./scripts.js";
 
 /*
- * Proves that replicas still follow the primary that a connection leads to.
+ * Verifies that enough Redis replicas still follow the primary behind a connection.
  *
- * A primary that was cut off and replaced does not know it. `min-replicas-to-write` has Redis stop
- * then. But Redis counts by its wall clock, which may be set back; it reports a full disk before
- * missing replicas; and one that stood still answers before it counts again. So this counts too,
- * by the monotonic clock of this process.
+ * A primary that was cut off and replaced does not know it. `min-replicas-to-write` is meant to
+ * stop such a primary, but it has three gaps. Redis measures the lag with its wall clock, which can
+ * be set back. It reports a full disk in preference to missing replicas. And after a pause, it
+ * replies before it recounts its replicas. This module therefore repeats the check with this
+ * process's monotonic clock.
  *
- * A request asks how far the replication has come, and is dated when it is sent. Then something is
- * replicated that a full disk allows. A replica that acknowledges more than the answer said has
- * followed since that date, so nobody had promoted it by then. Answers of Redis count while a date
- * is recent for which as many replicas are proven as Redis is set to have.
+ * Each probe notes its send time and reads the primary's replication offset. It then issues a
+ * replicated command that works even with a full disk. A Redis replica that later acknowledges a
+ * higher offset cannot have been promoted before that send time. Replies from Redis are trusted
+ * only while such a proof is recent and covers `min-replicas-to-write` replicas.
  *
- * The request goes where the answers come from: another connection may lead to another primary.
+ * Probes use the same connection as the replies that they vouch for, because another connection may
+ * lead to another primary.
  */
 
-/** The time between two requests, in ms. Replicas acknowledge once a second by themselves. */
+/**
+ * The interval between probes, in ms. Redis replicas send an acknowledgement once per second
+ * anyway.
+ */
 const ASK_AGAIN_MS = 500;
 
-/** The time after which a Redis that demands no replicas is asked if it does now, in ms. */
+/** The interval for rereading the settings while `min-replicas-to-write` is off, in ms. */
 const READ_AGAIN_MS = 60_000;
 
 /**
- * The longest that one request waits for replicas where nothing is proven, in ms. The connection
- * serves nobody then. One that was just copied to acknowledges first within a second.
+ * The WAIT timeout of one probe while there is no valid proof, in ms. WAIT blocks the connection. A
+ * Redis replica that has just synchronized may take up to a second to acknowledge.
  */
 const WAIT_MS = 100;
 
-/** The time that a proof may be older than `min-replicas-max-lag`, in ms: it takes up to 2 s to renew. */
+/**
+ * A proof stays valid for `min-replicas-max-lag` plus this time, in ms, because renewing it takes
+ * up to 2 s.
+ */
 const RENEWAL_MS = 2_000;
 
-/** The most that the rates of two clocks differ by. */
+/** The largest assumed relative difference between the speeds of two clocks. */
 const CLOCK_RATE_ERROR = 0.001;
 
-/** The message of a notification that names no partition. */
+/** The Pub/Sub message of a probe. It names no partition, so it triggers no pull. */
 const NO_PARTITION = "-";
 
-/** The replicas that Redis is set to have. */
+/** The replication requirement that is configured in Redis. */
 interface Demand {
   readonly replicas: number;
-  /** The longest that a primary is answered for after it was replaced, in ms. */
+  /** The longest time for which a replaced primary's replies are still trusted, in ms. */
   readonly replacedForMs: number;
 }
 
-/** Reads what `min-replicas-to-write` and `min-replicas-max-lag` demand; undefined: nothing. */
+/**
+ * Reads `min-replicas-to-write` and `min-replicas-max-lag`. Returns undefined if either is 0 or
+ * unknown.
+ */
 export function readDemand(config: ReadonlyMap<string, string> | undefined): Demand | undefined {
   const replicas = Number(config?.get("min-replicas-to-write") ?? 0);
   const lagMs = 1_000 * Number(config?.get("min-replicas-max-lag") ?? 0);
   return replicas > 0 && lagMs > 0 ? { replicas, replacedForMs: lagMs + RENEWAL_MS } : undefined;
 }
 
-/** The connection, and how long its callers wait. */
+/** The connection to probe, and the timeout of its callers. */
 interface ProofOptions {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
   readonly waitMaxMs: number;
 }
 
-/** The proofs of one connection. In a cluster each partition has its own, as each node has its replicas. */
+/**
+ * The replication proofs of one connection. In a cluster each partition has its own, because each
+ * primary has its own Redis replicas.
+ */
 export class ReplicaProofs {
   readonly #options: ProofOptions;
   readonly #proofs = new Map<number, ReplicaProof>();
@@ -71,13 +85,16 @@ export class ReplicaProofs {
     this.#options = options;
   }
 
-  /** True if an answer that comes now counts. */
+  /** True if the partition has a valid proof, so a reply that arrives now can be trusted. */
   hold(partition: number): boolean {
     const proof = this.#proofs.get(this.#options.client.isCluster ? partition : 0);
     return proof !== undefined && systemClock.monotonicMs() <= proof.untilMs;
   }
 
-  /** Proves at once that an answer counts, or rejects: Redis may have been replaced. */
+  /**
+   * Renews the proof now. Rejects with `UnprovenError` if that fails, because the primary may have
+   * been replaced.
+   */
   async renew({ partition, attempt }: { partition: number; attempt: string }): Promise<void> {
     const { client, keys, waitMaxMs } = this.#options;
     const place = client.isCluster ? partition : 0;
@@ -89,14 +106,14 @@ export class ReplicaProofs {
     }
   }
 
-  /** Forgets every proof: the connection may lead to another Redis now. */
+  /** Discards all proofs, because the connection may now lead to another Redis. */
   reset(): void {
     for (const proof of this.#proofs.values()) proof.stop();
     this.#proofs.clear();
   }
 }
 
-/** The end of the replication, as the answer to a request told it. */
+/** The primary's replication offset as one probe read it, with the probe's send time. */
 interface Mark {
   readonly askedAtMs: number;
   readonly replicationId: string | undefined;
@@ -105,13 +122,13 @@ interface Mark {
 
 /** The proof of one primary. */
 class ReplicaProof {
-  /** The monotonic instant until which answers count. */
+  /** The monotonic time until which the primary's replies are trusted. */
   untilMs = -Infinity;
-  /** Undefined: Redis demands no replicas, or was not asked yet. */
+  /** Undefined if Redis requires no replicas, or if its settings have not been read yet. */
   demand: Demand | undefined;
   readonly #client: ScriptClient;
   readonly #keys: KeySpace;
-  /** In a cluster its node is asked. */
+  /** In a cluster, the probes go to the node that holds this partition. */
   readonly #partition: number;
   #marks: readonly Mark[] = [];
   #renewing: Promise<void> | undefined;
@@ -124,7 +141,9 @@ class ReplicaProof {
     this.#partition = partition;
   }
 
-  /** Asks at once, and waits for the replicas. All who want that meanwhile share it. */
+  /**
+   * Probes until the proof is valid or `withinMs` has passed. Concurrent callers share one attempt.
+   */
   async renew(withinMs: number): Promise<void> {
     this.#renewing ??= this.#renewNow(systemClock.monotonicMs() + withinMs).finally(() => {
       this.#renewing = undefined;
@@ -132,7 +151,7 @@ class ReplicaProof {
     await this.#renewing;
   }
 
-  /** Asks no more. */
+  /** Stops the periodic probes. */
   stop(): void {
     this.#hasStopped = true;
     this.#timer?.cancel();
@@ -147,17 +166,19 @@ class ReplicaProof {
     }
   }
 
-  /** Asks. Without a wait the next request finds what the replicas have acknowledged. */
+  /** Sends one probe. If `waitMs` is 0, the next probe picks up the acknowledgements. */
   async #ask(waitMs = 0): Promise<void> {
     const askedAtMs = systemClock.monotonicMs();
     const pipeline = this.#client.pipeline().config("GET", "min-replicas-*").info("replication");
-    // A cluster sends messages to all its nodes, and not with the replication.
+    // In a cluster, PUBLISH travels over the cluster bus and does not advance the replication
+    // offset, so write a field instead.
     if (this.#client.isCluster) pipeline.hset(this.#keys.head(this.#partition), "waited", "1");
     else pipeline.publish(this.#keys.notificationChannel, NO_PARTITION);
     if (waitMs > 0) pipeline.wait(this.demand?.replicas ?? 1, waitMs).info("replication");
     const replies = ((await pipeline.exec()) ?? []).map(([, reply]) => reply);
     const [config, before, , , after] = replies;
-    // Without the right to read the settings no bound is promised either.
+    // If CONFIG GET is denied, no proof is required, and no bound for a replaced primary is
+    // promised.
     if (Array.isArray(config)) this.demand = readDemand(toSettings(config));
     for (const info of [before, after]) {
       if (typeof info === "string") this.#judge(info, askedAtMs);
@@ -165,7 +186,10 @@ class ReplicaProof {
     this.#schedule();
   }
 
-  /** Finds the latest date for which enough replicas are proven to have followed. */
+  /**
+   * Sets `untilMs` from the latest probe that enough Redis replicas have acknowledged, and records
+   * this probe's offset.
+   */
   #judge(info: string, askedAtMs: number): void {
     if (this.demand === undefined) {
       this.untilMs = Infinity;
@@ -191,7 +215,10 @@ class ReplicaProof {
     ];
   }
 
-  /** Asks again in time. After a request that failed, the next answer of Redis has it asked. */
+  /**
+   * Schedules the next probe. If a probe fails, probing resumes when a reply finds the proof
+   * expired.
+   */
   #schedule(): void {
     this.#timer?.cancel();
     if (this.#hasStopped) return;
@@ -202,12 +229,12 @@ class ReplicaProof {
   }
 }
 
-/** Reads the reply of CONFIG GET: names and values in turn. */
+/** Parses the reply of CONFIG GET, which alternates names and values. */
 function toSettings(reply: readonly unknown[]): ReadonlyMap<string, string> {
   const words = reply.map(String);
   return new Map(words.flatMap((name, at) => (at % 2 === 0 ? [[name, words[at + 1] ?? ""]] : [])));
 }
 
 function ignore(): void {
-  // Nothing is proven by it, and that shows.
+  // A failed probe does not extend the proof, so calls fail once it expires.
 }

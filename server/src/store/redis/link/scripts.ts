@@ -8,12 +8,12 @@ import type { Reply } from "../reply/reply.js";
 // `server/lua` from both and the build never copies a script.
 const LUA_DIR = new URL("../../../../lua/", import.meta.url);
 
-/** The library that takes the arguments common to all scripts, and tells what is common to all replies. */
+/** The include line of the Lua library that parses the common arguments and wraps every reply. */
 const BASE = "-- @include lib/base.lua";
 
 const INCLUDE = /^-- @include (lib\/[a-z_]+\.lua)$/gm;
 
-/** A function at the left margin, all of whose body is indented. */
+/** Matches a top-level Lua function, which is recognized by its fully indented body. */
 const FUNCTION = /^(local function \w+\([\w, .]*\)\n(?: .*\n|\n)*end\n)/m;
 
 const COMMENT_LINE = /^ *--.*$/gm;
@@ -57,7 +57,10 @@ export type ScriptName = (typeof SCRIPT_NAMES)[number];
 /** A connection on which the scripts are defined. */
 export type ScriptClient = Redis | Cluster;
 
-/** A script's keys, head first, and its arguments as its header lists them. */
+/**
+ * A script's keys, starting with the partition's head key, and its arguments in the order that its
+ * header comment documents.
+ */
 export interface ScriptCall {
   readonly keys: readonly string[];
   readonly args: readonly (string | number | Buffer)[];
@@ -76,8 +79,9 @@ export function loadScript(name: ScriptName): string {
 }
 
 /**
- * Reads a script with its libraries. What comes after the base is a function of its own; a script
- * without the base asks nothing of a partition, and its reply is bare.
+ * Reads a script and inlines its libraries. The code after the base library is wrapped in a
+ * function, so that the time and revision can be added to its reply. A script without the base
+ * library uses no partition and is returned unchanged.
  */
 function readScript(name: ScriptName): string {
   const source = readFileSync(new URL(`${name}.lua`, LUA_DIR), "utf8");
@@ -87,15 +91,16 @@ function readScript(name: ScriptName): string {
 }
 
 /**
- * Leaves out the functions that a script never names: Redis makes each anew at every run. Only what
- * follows a local function can name it, so one pass from the end finds them all.
+ * Removes the functions that a script never references, because Redis recreates each function on
+ * every run. A local function can only be referenced by later code, so one backward pass is enough.
  */
 function dropUnusedFunctions(source: string): string {
   const named = new Set<string>();
   const kept: string[] = [];
   for (const [index, piece] of [...source.split(FUNCTION).entries()].reverse()) {
     const words = piece.replaceAll(COMMENT_LINE, "").match(/\w+/g) ?? [];
-    // Every second piece is a function, and its third word is its name.
+    // The split puts the functions at the odd indexes. A function's name is its third word, after
+    // `local function`.
     if (index % 2 === 1 && !named.has(words[2] ?? "")) continue;
     for (const word of words) named.add(word);
     kept.unshift(piece);
@@ -103,7 +108,10 @@ function dropUnusedFunctions(source: string): string {
   return kept.join("");
 }
 
-/** Splices each library that a source names into it. Libraries do not nest. */
+/**
+ * Replaces each `@include` line with the library's source. Libraries cannot include other
+ * libraries.
+ */
 export function spliceLibraries(source: string): string {
   return source.replace(INCLUDE, (_line, path: string) =>
     readFileSync(new URL(path, LUA_DIR), "utf8").trimEnd(),
@@ -111,25 +119,25 @@ export function spliceLibraries(source: string): string {
 }
 
 /**
- * Loads the scripts as a connection's constructor takes them. A script that is defined
- * later may share a tick with a pipelined call, which would not find it (ioredis #2180).
+ * Returns the scripts in the form that the ioredis constructor accepts. If they were defined later,
+ * a pipelined call in the same tick might not find them (ioredis #2180).
  */
 export function defineScripts(): Record<string, { lua: string }> {
   return Object.fromEntries(SCRIPT_NAMES.map((name) => [name, { lua: loadScript(name) }]));
 }
 
-/** Lists the nodes of a cluster that have data of their own, or the one Redis that there is. */
+/** Returns the primaries of a cluster, or else the single Redis client. */
 export function primariesOf(client: ScriptClient): readonly Redis[] {
   return client instanceof Cluster ? client.nodes("master") : [client];
 }
 
 /**
- * Makes Redis know every script before the first call.
+ * Loads every script into Redis before the first call.
  *
- * The library sends a script's source with its first call on a connection and then
- * takes it as known. But a call that Redis refuses (MISCONF, NOREPLICAS) leaves the
- * script unknown, and of calls side by side all but one would answer NOSCRIPT and
- * hide the refusal, to which there may be another way.
+ * ioredis sends a script's source with its first call on a connection, and then assumes that Redis
+ * has it. But if Redis rejects that call (MISCONF, NOREPLICAS), the script is not cached.
+ * Concurrent calls would then fail with NOSCRIPT, which hides the real error and prevents its
+ * fallback.
  */
 export async function preloadScripts(client: ScriptClient): Promise<void> {
   const sources = SCRIPT_NAMES.map(loadScript);
@@ -143,10 +151,9 @@ export async function preloadScripts(client: ScriptClient): Promise<void> {
 type ScriptMethod = (...args: readonly (string | number | Buffer)[]) => Promise<Reply>;
 
 /**
- * Runs a script by its digest, and loads it where Redis does not know it yet.
+ * Runs a script by its SHA-1 digest, and loads it if Redis does not have it yet.
  *
- * The connection got a method for each script at run time, which the type of the
- * library cannot know: the one cast of the store is here.
+ * ioredis adds a method for each script at run time. Its types cannot express that, hence the cast.
  */
 export async function callScript(
   client: ScriptClient,

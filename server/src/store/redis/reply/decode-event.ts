@@ -11,14 +11,17 @@ const TRIGGERS: readonly RotationTrigger[] = [
   "credential-change",
 ];
 
-/** Decodes entries of the log, each as XRANGE gives it. */
+/** Decodes entries of the revocation log from the format that XRANGE returns. */
 export function decodeEvents(partition: number, entries: ReplyList): readonly RevocationEvent[] {
   return Array.from({ length: entries.length }, (_, position) =>
     decodeEvent(partition, entries.list(position)),
   );
 }
 
-/** Decodes an entry: its id, then its fields and values in turn. */
+/**
+ * Decodes one stream entry, which consists of its id and a list of alternating field names and
+ * values.
+ */
 function decodeEvent(partition: number, entry: ReplyList): RevocationEvent {
   const fields = readFields(entry.list(1));
   const revision = decodeRevision(partition, entry.text(0));
@@ -27,7 +30,8 @@ function decodeEvent(partition: number, entry: ReplyList): RevocationEvent {
   const kind = fields.get("kind") === "changed" ? "changed" : "revoked";
   const isCutoff = kind === "revoked" && target.kind !== "session" && createdBeforeMs === undefined;
   const cutoff = fields.get("cutoff");
-  // One that was replayed ends what it ended at first.
+  // A replayed cutoff carries its original revision, so that it revokes the same sessions as
+  // before.
   const original = cutoff === undefined ? revision : decodeRevision(partition, cutoff);
   return {
     revision,

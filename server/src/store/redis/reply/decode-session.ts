@@ -9,13 +9,13 @@ import type { SessionRecord } from "../../commands/session-record.js";
 import { PackedReader } from "./packed.js";
 
 /*
- * Decodes a session, its end and the outcomes as the scripts write them.
+ * Decodes session records, session ends and validation outcomes from script replies.
  *
- * A word that this version does not know was written by a newer one beside it, in
- * a rolling upgrade. Where it only explains, it reads as "unspecified".
+ * During a rolling upgrade, a newer instance may store values that this version does not know. If
+ * such a value is only informational, it is decoded as "unspecified".
  */
 
-/** The outcomes by the number that lib/session.lua gives them. */
+/** The validation outcomes, indexed by their numeric codes in lib/session.lua. */
 const OUTCOMES: readonly ValidationOutcome[] = [
   "valid",
   "not-found",
@@ -45,7 +45,7 @@ const ENTITIES: readonly InitiatingEntity[] = ["unspecified", "admin", "user", "
 
 const STATES = ["active", "revoked", "expired"] as const;
 
-/** Decodes the number of an outcome. */
+/** Converts a numeric code to its validation outcome. */
 export function decodeOutcome(code: number | undefined): ValidationOutcome {
   const outcome = OUTCOMES[code ?? -1];
   if (outcome === undefined) {
@@ -59,12 +59,12 @@ export function parseOutcome(text: string): ValidationOutcome {
   return decodeOutcome(OUTCOMES.findIndex((outcome) => outcome === text));
 }
 
-/** Decodes the name of a reason; "unspecified" where this version does not know it. */
+/** Parses a revocation reason. Returns "unspecified" if this version does not know it. */
 export function parseReason(text: string | undefined): RevocationReason {
   return REASONS.find((reason) => reason === text) ?? "unspecified";
 }
 
-/** Decodes the name of an entity; "unspecified" where this version does not know it. */
+/** Parses an initiating entity. Returns "unspecified" if this version does not know it. */
 export function parseEntity(text: string | undefined): InitiatingEntity {
   return ENTITIES.find((entity) => entity === text) ?? "unspecified";
 }
@@ -79,12 +79,12 @@ export function decodeRecord(sessionId: string, packed: Buffer): SessionRecord {
   return readRecord(sessionId, new PackedReader(packed));
 }
 
-/** Decodes a packed end; undefined where there is none. */
+/** Decodes a packed `SessionEnd`. Returns undefined for an empty buffer. */
 export function decodeEnd(packed: Buffer): SessionEnd | undefined {
   return packed.length === 0 ? undefined : readEnd(new PackedReader(packed));
 }
 
-/** Reads an end. */
+/** Reads when, why and by whom a session was ended. */
 export function readEnd(reader: PackedReader): SessionEnd {
   const atMs = reader.number();
   const reason = parseReason(reader.text());
@@ -92,7 +92,9 @@ export function readEnd(reader: PackedReader): SessionEnd {
   return { reason, atMs, initiatingEntity, reasonUser: reader.text() };
 }
 
-/** Reads a record, whose facts are the rest of the reply. */
+/**
+ * Reads a session record. The remaining bytes of the reply are its encoded session data (`facts`).
+ */
 export function readRecord(sessionId: string, reader: PackedReader): SessionRecord {
   const state = STATES[reader.byte()] ?? "revoked";
   const createdAtMs = reader.number();

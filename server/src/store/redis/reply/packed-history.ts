@@ -1,9 +1,12 @@
 import type { EarlierFacts } from "../../commands/session-record.js";
 
-/** The head of an entry as `update_session.lua` packs it: version, instant, length of the facts. */
+/**
+ * The size of an entry's header as `update_session.lua` packs it: the version, the timestamp and
+ * the length of the session data.
+ */
 const HEAD_BYTES = 20;
 
-/** Reads the history of a record. */
+/** Decodes the earlier versions of a session's data. */
 export function unpackHistory(packed: Buffer): EarlierFacts[] {
   const history: EarlierFacts[] = [];
   for (let at = 0; at < packed.length;) {
@@ -18,7 +21,7 @@ export function unpackHistory(packed: Buffer): EarlierFacts[] {
   return history;
 }
 
-/** Writes a history as a record keeps it. */
+/** Encodes the earlier versions of a session's data in the stored format. */
 export function packHistory(history: readonly EarlierFacts[]): Buffer {
   return Buffer.concat(
     history.flatMap(({ version, updatedAtMs, facts }) => {

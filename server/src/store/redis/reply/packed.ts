@@ -1,6 +1,6 @@
 /**
- * Reads a reply that a script packed with `struct`: little-endian, numbers as doubles
- * (they are whole and below 2^53), texts with a length of two bytes before them.
+ * Reads a reply that a script packed with Lua's `struct` library, in little-endian order. Numbers
+ * are doubles that hold integers below 2^53. Strings have a two-byte length prefix.
  */
 export class PackedReader {
   readonly #bytes: Buffer;
@@ -24,14 +24,14 @@ export class PackedReader {
     return value;
   }
 
-  /** Reads a text. */
+  /** Reads a length-prefixed UTF-8 string. */
   text(): string {
     const start = this.#offset + 2;
     this.#offset = start + this.#bytes.readUInt16LE(this.#offset);
     return this.#bytes.toString("utf8", start, this.#offset);
   }
 
-  /** Reads the rest, without a copy. */
+  /** Returns the remaining bytes without copying them. */
   rest(): Buffer {
     return this.#bytes.subarray(this.#offset);
   }

@@ -1,14 +1,14 @@
 import type { Revision } from "../../../session/revision.js";
 
 /*
- * Reads the replies of scripts. A reply is checked as it is read: one that has another
- * shape than its script's header says is an error here and not a wrong answer later.
+ * Parses script replies. Each value is checked as it is read, so a reply that does not match its
+ * script's documented format throws here instead of causing a wrong result later.
  */
 
-/** The reply of a script: a Redis reply as it comes, strings as bytes. */
+/** A raw Redis reply from a script, with strings as buffers. */
 export type Reply = Buffer | number | null | readonly Reply[];
 
-/** A list that a script replied, read by position. */
+/** An array reply from a script, with typed access by index. */
 export class ReplyList {
   readonly #items: readonly Reply[];
 
@@ -87,7 +87,7 @@ export function decodeRevision(partition: number, text: string): Revision {
   };
 }
 
-/** Reads the fields of a JSON object whose values are texts. */
+/** Parses a JSON object into a map of strings. */
 export function readJsonFields(text: string): ReadonlyMap<string, string> {
   const fields: unknown = JSON.parse(text);
   if (typeof fields !== "object" || fields === null) {
@@ -96,7 +96,7 @@ export function readJsonFields(text: string): ReadonlyMap<string, string> {
   return new Map(Object.entries(fields).map(([name, value]) => [name, String(value)]));
 }
 
-/** Reads a list in which fields and their values take turns. */
+/** Converts a list of alternating field names and values into a map. */
 export function readFields(list: ReplyList): ReadonlyMap<string, string> {
   const fields = new Map<string, string>();
   for (let position = 0; position + 1 < list.length; position += 2) {
@@ -105,7 +105,7 @@ export function readFields(list: ReplyList): ReadonlyMap<string, string> {
   return fields;
 }
 
-/** Reads a list in which names and whole numbers take turns. */
+/** Converts a list of alternating names and integers into a map. */
 export function readCounts(list: ReplyList): ReadonlyMap<string, number> {
   return new Map([...readFields(list)].map(([name, count]) => [name, toNumber(count)]));
 }
