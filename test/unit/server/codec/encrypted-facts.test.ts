@@ -35,6 +35,14 @@ describe("encrypted facts, S-58", () => {
     }
   });
 
+  it("cannot reach 16 KiB, and the error gives their size", () => {
+    const facts = encodeFacts({ ...bare, attributes: new Map([["cart", "7".repeat(2 ** 14)]]) });
+
+    expect(() => sealFacts(keyring, { ...plain, facts })).toThrow(
+      /the result has 164\d\d bytes, but must be below 16 KiB$/,
+    );
+  });
+
   it("open as they were stored when the format was new", () => {
     const facts = Buffer.from(
       "wj6qAAFhAQEBAQEBAQEBAQEBJd2ghoG/nFKHzHHrpL+S0NiYTCQrAIdH1rCwKgoDb25lEgRhY21l",

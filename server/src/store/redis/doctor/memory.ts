@@ -50,7 +50,7 @@ export function judgeMemory({ info }: NodeState): Finding {
     ? warn(
         "maxmemory",
         `${detail}, and the authority refuses new sessions from 85 %. ` +
-          `${configSet("maxmemory", "<more bytes>")}`,
+          configSet("maxmemory", "<more bytes>"),
       )
     : ok("maxmemory", detail);
 }
@@ -67,7 +67,7 @@ export function judgeListpack({ config }: NodeState): Finding {
         "listpack",
         `hash-max-listpack-value is ${text}, below ${LISTPACK_VALUE_MIN}, so sessions may ` +
           "not fit Redis's compact encoding and then use more memory. " +
-          `${configSet("hash-max-listpack-value", LISTPACK_VALUE_ADVISED)}`,
+          configSet("hash-max-listpack-value", LISTPACK_VALUE_ADVISED),
       );
 }
 

@@ -32,7 +32,7 @@ function judgeFiles({ info, config }: NodeState): Finding {
       return warn(
         "persistence",
         "appendfsync is no, so a machine crash can lose about 30 s of revocations. " +
-          `${configSet("appendfsync", "everysec")}`,
+          configSet("appendfsync", "everysec"),
       );
     }
     const loss = fsync === "everysec" ? ", so a crash can lose about 2 s of writes" : "";
