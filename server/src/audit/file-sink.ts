@@ -4,65 +4,67 @@ import { randomBase62 } from "../base/random.js";
 import { StateReport } from "../base/state-report.js";
 import { LineFile } from "./line-file.js";
 
-/** The time between two looks at the store, in ms. */
+/** The interval at which the store is polled for new entries, in ms. */
 const INTERVAL_MS = 1_000;
 
-/** The time for which other replicas leave a stream to the one that took a batch of it, in ms. */
+/** How long taking a batch reserves a stream for this authority instance, in ms. */
 const CLAIM_MS = 10_000;
 
-/** The pause after a failed write, in ms. It outlasts a claim: a replica whose disk works goes on. */
+/**
+ * The pause after a failed write, in ms. It outlasts a claim, so another instance can take over.
+ */
 const RETRY_MS = 30_000;
 
-/** The least time between two lines of the log about missed entries, in ms. */
+/** The minimum interval between log lines about missed entries, in ms. */
 const MISSED_LINE_MS = 10_000;
 
-/** The batches of one partition that are written to a file in a row: a busy one starves no other. */
+/** The maximum consecutive batches from one feed, so that a busy feed cannot starve others. */
 const TURN_BATCHES_MAX = 10;
 
-/** The state of a feed after its turn. A store that is away has its own lines in the log. */
+/** How a feed's turn ended. `away` means that the store failed, which is logged elsewhere. */
 type TurnEnd = "empty" | "more" | "away";
 
 /** Lines to be written. */
 export interface LineBatch {
   readonly lines: readonly string[];
-  /** The entries that went before anybody wrote them. */
+  /** The number of entries that were discarded before any instance exported them. */
   readonly missed: number;
 }
 
-/** The name of who reads a feed, and the ms for which a batch keeps others from it. */
+/** Identifies an exporter, and how long in ms each batch reserves the feed for it. */
 export interface Claim {
   readonly exporter: string;
   readonly claimMs: number;
 }
 
-/** Entries of one partition of the store. */
+/** One stream of entries in one partition of the store. */
 interface Feed {
   readonly partition: number;
   readonly stream: string;
-  /** Reads batches until there is none. Asking for the next says that the one before is on the disk. */
+  /** Yields batches until none is left. Requesting the next batch acknowledges the previous one. */
   read(claim: Claim): AsyncIterator<LineBatch, void>;
 }
 
-/** A file, and the parts that writing to it takes. */
+/** The path of an export file and the dependencies for writing it. */
 export interface SinkFile {
   readonly path: string;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** The same with what is written to it. */
+/** The file together with the feeds to export to it. */
 interface FileSinkOptions extends SinkFile {
-  /** The whole and its entries as the log calls them: "the audit trail", "audit entries". */
+  /** The nouns used in log lines, such as "the audit trail" and "audit entries". */
   readonly words: { readonly whole: string; readonly entries: string };
   readonly feeds: readonly Feed[];
 }
 
 /**
- * Writes what the store has kept for it to a file, one line of JSON an entry.
+ * Exports entries from the store to a file, one JSON line per entry.
  *
- * The store keeps what was written out, and is told after the lines are on the disk. So each entry
- * is written at least once, by whichever replica comes first; one that is killed in between leaves
- * entries that are written twice. No call waits for any of it.
+ * The store tracks the export position, which advances only after the lines are on disk. Each entry
+ * is thus written at least once, by whichever authority instance reads it first. If an instance is
+ * killed before it acknowledges a batch, that batch is written twice. No RPC waits for the export.
  */
 export class FileSink {
   readonly #options: FileSinkOptions;
@@ -99,31 +101,33 @@ export class FileSink {
     return this.#written;
   }
 
-  /** The entries that the file was told of as missed, since the start. */
+  /** The number of missed entries recorded in the file since the start. */
   get missed(): number {
     return this.#missed;
   }
 
-  /** True from a failed write until all is written again, by this replica or another. */
+  /** True from a failed write until this or another instance has exported the backlog. */
   get isFailing(): boolean {
     return this.#trouble !== undefined;
   }
 
-  /** Asks once for each feed and takes nothing, so that the store keeps what comes from now on. */
+  /**
+   * Registers with each feed without claiming it, so that the store retains entries from now on.
+   */
   async announce(): Promise<void> {
     const claim = { exporter: this.#exporter, claimMs: 0 };
-    // A store that is away is asked again in the first round.
+    // If the store is unreachable, the first export round registers instead.
     await Promise.allSettled(
       this.#options.feeds.map(async (feed) => await feed.read(claim).next()),
     );
   }
 
-  /** Begins to write, after the first interval. */
+  /** Starts exporting after the first interval. */
   start(): void {
     this.#schedule(INTERVAL_MS);
   }
 
-  /** Writes what there is, once more, and ends. */
+  /** Exports the remaining entries, unless writes are failing, and stops. */
   async stop(): Promise<void> {
     if (this.#isStopped) {
       return;
@@ -142,10 +146,10 @@ export class FileSink {
     });
   }
 
-  /** Writes what every feed has. One that cannot be read does not keep the others. */
+  /** Drains all feeds. A feed that cannot be read does not block the others. */
   async #writeAll(): Promise<void> {
     try {
-      // A missing folder shows before there is an entry.
+      // Open the file even without entries, so that a missing directory is reported early.
       await this.#append([]);
       const ends = new Set<TurnEnd>();
       do {
@@ -160,7 +164,7 @@ export class FileSink {
     }
   }
 
-  /** Gives a feed one turn. */
+  /** Writes up to `TURN_BATCHES_MAX` batches of one feed. */
   async #writeFeed(feed: Feed): Promise<TurnEnd> {
     const { partition, stream } = feed;
     const batches = feed.read({ exporter: this.#exporter, claimMs: CLAIM_MS });
@@ -174,10 +178,10 @@ export class FileSink {
       if (next.done === true) {
         return "empty";
       }
-      // Asking has told the store of the batch before. This one is handed out again.
+      // This read acknowledged the previous batch. The store will return the current one again.
       if (taken === TURN_BATCHES_MAX) return "more";
       const { lines, missed } = next.value;
-      // A gap is a line too, so that whoever reads the file alone knows of it.
+      // Record a gap in the file too, so that it is visible without the server log.
       const gap = missed === 0 ? [] : [JSON.stringify({ missed, partition, stream })];
       await this.#append([...gap, ...lines]);
       this.#written += lines.length;
@@ -199,7 +203,7 @@ export class FileSink {
     this.#state.note(trouble);
   }
 
-  /** Says how many entries nobody could write, not more often than every ten seconds. */
+  /** Logs the number of missed entries, at most every ten seconds. */
   #logMissed(): void {
     const { clock, log, words } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -214,7 +218,7 @@ export class FileSink {
   }
 }
 
-/** The code of a system's error. Its text has the path, which is the operator's own. */
+/** Returns the code of a system error. Its message would only add the configured path. */
 function codeOf(error: unknown): string {
   return error instanceof Error && "code" in error ? String(error.code) : "unknown";
 }

@@ -3,11 +3,11 @@ import { hash as hashOf, timingSafeEqual } from "node:crypto";
 import type { Caller, Role } from "./caller.js";
 import type { PeerNames } from "./peer-names.js";
 
-/** A caller as it is configured: its name and rights, and the marks it is known by. */
+/** A caller's configuration: its name, its permissions and the credentials that identify it. */
 export interface CallerRecord {
   readonly name: string;
   readonly roles: readonly Role[];
-  /** The tenants it may touch; undefined: every one. */
+  /** The tenants that the caller may access, or undefined for all. */
   readonly tenants: readonly string[] | undefined;
   /** The URI names of its client certificate. */
   readonly uris: readonly string[];
@@ -17,18 +17,17 @@ export interface CallerRecord {
   readonly serviceKeyHashes: readonly string[];
 }
 
-// 32 random bytes are 43 characters of base64 or base62, or 64 of hex. What is shorter was not
-// made of 32 random bytes, and a plain SHA-256 of it could be searched.
+// 32 random bytes take 43 characters in base64 or base62, or 64 in hex. A shorter key has less
+// entropy, so its plain SHA-256 hash might be brute-forced.
 const SERVICE_KEY = /^[\w+/=-]{43,128}$/;
 
 /**
- * Finds callers by their certificate or their service key. It never changes: a new
- * configuration makes a new directory, so that no call ever sees half of one.
+ * Looks up callers by certificate or service key. It is immutable. A configuration reload builds a
+ * new directory, so no call sees a partial update.
  *
- * A service key is 32 random bytes, so its plain SHA-256 can no more be reversed
- * than the key can be guessed, and a slow hash on every call would only give an
- * attacker a cheap way to keep the process busy. All hashes are compared, each in
- * constant time: how long it took says neither which matched nor how nearly.
+ * A service key is 32 random bytes, so reversing its plain SHA-256 hash is as hard as guessing the
+ * key. A slow hash would only give attackers a cheap way to consume CPU. Every hash is compared in
+ * constant time, so timing reveals neither which one matched nor how closely.
  */
 export class CallerDirectory {
   readonly #byUri = new Map<string, Caller>();
@@ -51,8 +50,8 @@ export class CallerDirectory {
   }
 
   /**
-   * Returns the caller that a verified certificate names. Undefined where it names nobody,
-   * and where it names two: nobody can say which of them calls.
+   * Returns the caller that a verified certificate identifies. Returns undefined if it matches no
+   * caller, or more than one.
    */
   findByPeer({ uris, dnsNames }: PeerNames): Caller | undefined {
     const named = new Set<Caller>();
@@ -67,7 +66,8 @@ export class CallerDirectory {
     if (!SERVICE_KEY.test(key)) {
       return undefined;
     }
-    // By way of text: a digest as bytes gets memory of its own, which costs more than hashing.
+    // Go through hex, because a digest returned as a Buffer needs an allocation that costs more
+    // than the hash.
     const presented = Buffer.from(hashOf("sha256", key, "hex"), "hex");
     let found: Caller | undefined;
     for (const { hash, caller } of this.#keys) {

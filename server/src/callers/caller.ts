@@ -1,21 +1,21 @@
-/** The roles of callers. `rpc/admission/authorization.ts` says which role opens which method. */
+/** The roles of callers. `rpc/admission/methods.ts` lists the roles that each method needs. */
 export const ROLES = ["issuer", "validator", "revoker", "auditor", "admin"] as const;
 
 /** One of `ROLES`. */
 export type Role = (typeof ROLES)[number];
 
-/** A service that calls the authority, as a call was attributed to it. */
+/** An authenticated service that calls the authority. */
 export interface Caller {
   /** The name in logs, limits and the audit. Unique in a configuration. */
   readonly name: string;
   readonly roles: ReadonlySet<Role>;
-  /** The tenants it may touch; undefined: every one. */
+  /** The tenants that the caller may access, or undefined for all. */
   readonly tenants: ReadonlySet<string> | undefined;
 }
 
 /**
- * The caller that everybody is where no callers are configured: then only this machine is
- * served, and whoever is on it may do everything.
+ * The identity of every call if no callers are configured. It has all permissions, which is why the
+ * authority then listens only on loopback by default.
  */
 export const LOCAL_CALLER: Caller = {
   name: "local",
@@ -23,15 +23,15 @@ export const LOCAL_CALLER: Caller = {
   tenants: undefined,
 };
 
-/** True if the caller may touch the tenant. */
+/** True if the caller may access the tenant. */
 export function mayTouch({ tenants }: Caller, tenantId: string): boolean {
   return tenants === undefined || tenants.has(tenantId);
 }
 
 /**
- * Returns the tenants that a store must compare a record with before it acts on it;
- * undefined for a caller of every tenant that names none. One that is named, and that the
- * caller may not touch, leaves none.
+ * Returns the tenants that a session must belong to for the store to act on it. Returns undefined
+ * if the caller may access all tenants and names none, and an empty list if it names a tenant that
+ * it may not access.
  */
 export function tenantIdsOf(caller: Caller, named = ""): readonly string[] | undefined {
   if (named !== "") {

@@ -1,4 +1,4 @@
-/** The names that a verified client certificate gives its holder. */
+/** The subject alternative names of a verified client certificate. */
 export interface PeerNames {
   readonly uris: readonly string[];
   /** The DNS names, in lower case. */
@@ -7,14 +7,14 @@ export interface PeerNames {
 
 const NO_NAMES: PeerNames = { uris: [], dnsNames: [] };
 
-// "DNS:a.example, URI:spiffe://x/y, IP Address:127.0.0.1". Node writes a value with a comma, a
-// quote or anything unusual in it as a JSON string, so that no name can pretend to be two.
+// Matches one entry of "DNS:a.example, URI:spiffe://x/y, IP Address:127.0.0.1". Node quotes a value
+// with commas, quotes or unusual characters as a JSON string, so one name cannot pose as two.
 const ENTRY = /([A-Za-z ]+):("(?:[^"\\]|\\.)*"|[^",]*)(?:, |$)/y;
 
 /**
- * Reads the subject alternative names as Node's TLS gives them. The common name
- * of the subject is not looked at: it has no type, so a person's name and a host
- * would be the same. A text that cannot be read to its end names nobody.
+ * Parses subject alternative names in the format of Node's TLS module. The subject's common name is
+ * ignored because it is untyped: a person's name could not be told from a host name. If the string
+ * cannot be parsed completely, no names are returned.
  */
 export function parsePeerNames(subjectAltName: string | undefined): PeerNames {
   const uris: string[] = [];
@@ -26,7 +26,7 @@ export function parsePeerNames(subjectAltName: string | undefined): PeerNames {
     if (kind === undefined) {
       return NO_NAMES;
     }
-    // A quoted value is one that no configuration can name.
+    // Skip quoted values, because the configuration does not allow such names.
     if (value.startsWith('"')) continue;
     if (kind === "URI") uris.push(value);
     if (kind === "DNS") dnsNames.push(value.toLowerCase());

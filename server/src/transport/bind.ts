@@ -4,12 +4,12 @@ import type { ListenAddress } from "../base/listen-address.js";
 
 /** The address that a server listens on. */
 interface BoundAddress {
-  /** The address, `host:port` as a gRPC target. */
+  /** The address as a gRPC target, `host:port`. */
   readonly address: string;
   readonly port: number;
 }
 
-/** Tells why an address cannot be had, where it is the one reason that has a cure. */
+/** Explains a bind failure and what to do about it. */
 function reasonOf({ message }: Error): string {
   return message.includes("EADDRINUSE")
     ? "the address is already in use; stop the other process or change COATCHECK_LISTEN"
@@ -17,7 +17,7 @@ function reasonOf({ message }: Error): string {
         "open the port";
 }
 
-/** Has a server listen on an address. Rejects where the address cannot be had. */
+/** Binds a server to an address. Rejects if the address is in use or unavailable. */
 export async function bind(
   server: Server,
   { host, port }: ListenAddress,

@@ -10,25 +10,24 @@ import { PemError, readPem } from "../base/pem.js";
 import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/small-file.js";
 
 /*
- * Reads the authority's certificates from files, and reads them again when they change.
+ * Loads the authority's TLS certificates from files, and reloads them when they change.
  *
- * grpc-js has a provider that does this, but it hands on whatever it finds: a
- * certificate whose key is not written yet, or a file that is gone for a moment,
- * takes the listener down. Here a set is handed on only when it is whole and fits
- * together; until then the old one goes on. Connections keep the certificates
- * they began with and end at their greatest age.
+ * The file provider of grpc-js passes on whatever it finds, so a certificate whose key has not been
+ * written yet, or a briefly missing file, takes the listener down. This provider switches only to a
+ * complete and consistent set, and keeps using the old one until then. Open connections keep their
+ * certificates until they reach their maximum age.
  */
 
-/** The paths of the certificates, all in PEM. */
+/** The paths of the TLS files, all in PEM format. */
 export interface TlsFiles {
-  /** The authority's certificate, then those between it and its issuer's root. */
+  /** The authority's certificate, followed by any intermediate certificates. */
   readonly certPath: string;
   readonly keyPath: string;
-  /** The authorities that sign clients' certificates. Given, every client must bring one. */
+  /** The CA certificates for verifying clients. If set, every client must present a certificate. */
   readonly clientCaPath?: string | undefined;
 }
 
-/** Certificates that fit together. */
+/** A validated set of certificate, key and client CAs. */
 interface CertificateSet {
   readonly cert: Buffer;
   readonly key: Buffer;
@@ -36,7 +35,7 @@ interface CertificateSet {
   readonly expiries: ReadonlyMap<string, number>;
 }
 
-/** A set that cannot be used. The message names the file and never its content. */
+/** A TLS file cannot be used. The message names the file but never quotes its content. */
 export class CertificateError extends Error {
   override readonly name = "CertificateError";
 }
@@ -44,15 +43,15 @@ export class CertificateError extends Error {
 type CaListener = experimental.CaCertificateUpdateListener;
 type IdentityListener = experimental.IdentityCertificateUpdateListener;
 
-/** The time between two looks at the files. */
+/** The interval at which the files are checked for changes, in ms. */
 const POLL_MS = 1000;
 
-/** The size of the largest file that is read: four times a bundle of every public authority. */
+/** The maximum file size, which is four times the size of a bundle of all public CAs. */
 const PEM_BYTES_MAX = 1024 * 1024;
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 
-/** The certificates in use, as grpc-js asks for them. */
+/** Provides the current certificates to grpc-js. */
 export class CertificateFiles implements experimental.CertificateProvider {
   readonly #files: TlsFiles;
   readonly #log: Log;
@@ -60,24 +59,24 @@ export class CertificateFiles implements experimental.CertificateProvider {
   readonly #identityListeners = new Set<IdentityListener>();
   #current: CertificateSet;
   #watch: FileWatch | undefined;
-  /** The last refusal and the state of its files, so that a signal and a poll log it once. */
+  /** The last reload error and file state, so that a signal and a poll do not both log it. */
   #refused = "";
 
-  /** Reads the files. Throws a `CertificateError` where they cannot be used. */
+  /** Reads the files. Throws a `CertificateError` if they cannot be used. */
   constructor(files: TlsFiles, log: Log) {
     this.#files = files;
     this.#log = log;
     this.#current = readSet(files);
-    // A process may have been told otherwise by NODE_OPTIONS (S-25).
+    // Set the TLS versions explicitly, because NODE_OPTIONS can change the defaults (S-25).
     tls.DEFAULT_MIN_VERSION = "TLSv1.2";
     tls.DEFAULT_MAX_VERSION = "TLSv1.3";
   }
 
-  /** Credentials that always present and trust what was read last. */
+  /** Server credentials that always use the most recently loaded certificates. */
   get credentials(): ServerCredentials {
     const isMutual = this.#files.clientCaPath !== undefined;
-    // The types of grpc-js 1.14 name the two providers the other way round than it takes them:
-    // the first is asked for the identity. The one provider stands for both.
+    // The types of grpc-js 1.14 swap the names of the two providers: the first one actually
+    // supplies the identity. This object serves as both.
     return experimental.createCertificateProviderServerCredentials(
       this,
       isMutual ? this : null,
@@ -85,26 +84,26 @@ export class CertificateFiles implements experimental.CertificateProvider {
     );
   }
 
-  /** The ends of the certificates in use, `server` and `client-ca`, in seconds since 1970. */
+  /** The expiry times of the `server` and `client-ca` certificates, in Unix seconds. */
   get expiries(): ReadonlyMap<string, number> {
     return this.#current.expiries;
   }
 
-  /** Follows the files from now on. */
+  /** Starts watching the files for changes. */
   start(): void {
     this.#watch ??= watchFiles(pathsOf(this.#files), POLL_MS, () => {
       this.reload();
     });
-    // They may have changed since they were read.
+    // The files may have changed since the constructor read them.
     this.reload();
   }
 
-  /** Ends following the files. */
+  /** Stops watching the files. */
   stop(): void {
     this.#watch?.stop();
   }
 
-  /** Reads the files again. Never throws: files that cannot be used change nothing. */
+  /** Reloads the files. If they are unusable, it logs an error and keeps the old certificates. */
   reload(): void {
     try {
       const next = readSet(this.#files);
@@ -130,7 +129,7 @@ export class CertificateFiles implements experimental.CertificateProvider {
 
   addCaCertificateListener(listener: CaListener): void {
     this.#caListeners.add(listener);
-    // Not at once: grpc-js has not noted yet whom it would tell.
+    // Defer the call, because grpc-js has not yet registered the watcher that it would notify.
     process.nextTick(() => {
       listener(caOf(this.#current));
     });
@@ -168,7 +167,8 @@ function readSet({ certPath, keyPath, clientCaPath }: TlsFiles): CertificateSet 
   const { cert, key } = readIdentity(certPath, keyPath);
   const ca = clientCaPath === undefined ? undefined : readCertificates(clientCaPath);
   refuseExpired(cert, certPath);
-  // A chain ends with its first certificate. A bundle keeps old authorities beside their successors.
+  // A chain expires with its earliest certificate. A CA bundle may hold old CAs next to their
+  // successors, so its latest expiry counts.
   const expiries = new Map([["server", Math.min(...expiriesOf(cert))]]);
   if (ca !== undefined) expiries.set("client-ca", Math.max(...expiriesOf(ca)));
   return { cert, key, ca, expiries };
@@ -180,14 +180,14 @@ function expiriesOf(pem: Buffer): number[] {
 }
 
 /**
- * Reads a certificate and its key, both in PEM. Throws a `CertificateError` where one cannot be
- * read, or the key is another certificate's. No message has a part of the key.
+ * Reads a PEM certificate and its key. Throws a `CertificateError` if either cannot be read or they
+ * do not match. The message never contains key material.
  */
 export function readIdentity(certPath: string, keyPath: string): { cert: Buffer; key: Buffer } {
   const cert = readCertificates(certPath);
   const key = readPemFile(keyPath, "PRIVATE KEY");
   try {
-    // Throws where the key is another certificate's.
+    // Throws if the key does not match the certificate.
     tls.createSecureContext({ cert, key });
   } catch {
     throw new CertificateError(
@@ -199,9 +199,8 @@ export function readIdentity(certPath: string, keyPath: string): { cert: Buffer;
 }
 
 /**
- * Refuses a certificate that has expired: nobody would accept it. One that is not valid
- * yet is not refused: clocks differ, and nothing would have the file read again when its
- * time has come.
+ * Rejects an expired certificate, which no client would accept. A certificate that is not yet valid
+ * is allowed, because clocks differ and nothing would reload the file once it becomes valid.
  */
 function refuseExpired(cert: Buffer, path: string): void {
   const { validTo } = new X509Certificate(cert);
@@ -213,9 +212,9 @@ function refuseExpired(cert: Buffer, path: string): void {
 }
 
 /**
- * Reads one or more certificates in PEM. Throws a `CertificateError` where there is none,
- * and where one of them cannot be read: Node would go on with those before it, without an
- * error, and turn away whoever the others vouch for.
+ * Reads one or more PEM certificates. Throws a `CertificateError` if there are none or if any is
+ * invalid. Node would silently ignore everything from the invalid one onwards, and then reject the
+ * peers that those certificates signed.
  */
 export function readCertificates(path: string): Buffer {
   const pem = readPemFile(path, "CERTIFICATE");

@@ -2,56 +2,56 @@ import type { ServerHttp2Session } from "node:http2";
 import type { Socket } from "node:net";
 
 /*
- * Counts connections and decides which of them stay.
+ * Counts connections and decides which to close when there are too many.
  *
- * Anybody who reaches the port can open connections and leave them idle. Refusing whoever
- * comes last would let them keep everybody out, so where the replica is full a connection
- * without a call goes: the one that was opened first, of the address that has the most of them.
- * So whoever opens many loses their own, and not those that others have just opened and whose
- * first call is under way. A call counts once its caller is
- * known; where callers are not told apart each is known by its address. The first call on a
- * connection says whose it is, and each caller has a bound of its own.
+ * Anyone who can reach the port can open idle connections. Rejecting the newest connection would
+ * let them lock everyone else out. So at the limit, the authority instance closes an unclaimed
+ * connection: the oldest one of the address that has the most. A peer that opens many thus loses
+ * its own, rather than another client's new connection whose first call is still in transit.
+ *
+ * The first authenticated call on a connection claims it for its caller, and each caller has its
+ * own limit. If no callers are configured, each address counts as a caller.
  */
 
-/** The bounds of connections. */
+/** The limits on open connections. */
 export interface ConnectionLimits {
   readonly connectionsMax: number;
-  /** The connections of one caller. 0: any number. */
+  /** The maximum number of connections per caller, or 0 for no limit. */
   readonly connectionsPerCallerMax: number;
 }
 
 /** One connection, from its accept to its close. */
 interface Connection {
-  /** The name that it is counted under: of its caller, and of its address until it has one. */
+  /** The key that the connection is counted under: its address at first, then its caller. */
   owner: string;
-  /** True once it has made a call of a known caller. */
+  /** True once an authenticated call has arrived on the connection. */
   isClaimed: boolean;
-  /** The socket, without TLS. */
+  /** The underlying TCP socket, below TLS. */
   readonly socket: Socket;
-  /** The session on it; undefined until it begins. */
+  /** The HTTP/2 session, or undefined until it has started. */
   session: ServerHttp2Session | undefined;
-  /** Its place in the order in which connections were opened. */
+  /** The connection's sequence number, in order of opening. */
   readonly place: number;
 }
 
-// Of every replica of the process: a session is of one of them.
+// Shared by all authority instances in the process. Each HTTP/2 session belongs to only one.
 const connectionOf = new WeakMap<object, Connection>();
 
-/** Cuts the connection of a session, whatever is still to be sent. */
+/** Destroys the socket of an HTTP/2 session, discarding any unsent data. */
 export function cutConnection(session: object): void {
   connectionOf.get(session)?.socket.destroy();
 }
 
-/** The ends of a connection: a socket has them, and so has the session on it. */
+/** A connection's endpoints, by which an HTTP/2 session is matched to its TCP socket. */
 type Ends = Pick<Socket, "localAddress" | "localPort" | "remoteAddress" | "remotePort">;
 
-/** Holds the connections of a replica. */
+/** Tracks the connections of one authority instance. */
 export class Connections {
-  /** The connections that were closed, by the limit that there were more than. */
+  /** The number of connections closed, by the limit that they exceeded. */
   readonly closed = { connections_max: 0, connections_per_caller_max: 0 };
   readonly #limits: ConnectionLimits;
   readonly #byEnds = new Map<string, Connection>();
-  /** Those without a call, by address, in the order in which they were opened. */
+  /** The connections without an authenticated call, by address, oldest first. */
   readonly #unclaimed = new Map<string, Set<Connection>>();
   readonly #claimed = new Map<string, number>();
   #size = 0;
@@ -66,7 +66,7 @@ export class Connections {
     return this.#size;
   }
 
-  /** Counts a connection from now on, before TLS. */
+  /** Starts counting a new connection, before its TLS handshake. */
   accept(socket: Socket): void {
     const ends = endsOf(socket);
     const connection = newConnection(socket, this.#opened);
@@ -84,8 +84,8 @@ export class Connections {
   }
 
   /**
-   * Closes a connection where there is one too many: of the address with the most that have made
-   * no call the oldest such, which is the newest itself where every other has made one.
+   * If the limit is exceeded, closes the oldest unclaimed connection of the address that has the
+   * most. If all others are claimed, that is the new connection itself.
    */
   makeRoom(): void {
     if (this.#size <= this.#limits.connectionsMax) return;
@@ -96,24 +96,23 @@ export class Connections {
     oldest.socket.destroy();
   }
 
-  /** Notes the session of HTTP/2 that begins on a connection. */
+  /** Associates a new HTTP/2 session with its connection. */
   begin(session: ServerHttp2Session): void {
     const connection = this.#byEnds.get(endsOf(session.socket));
-    // A peer that has gone already has no address, and makes no call.
+    // A peer that has already disconnected has no address and cannot make calls.
     if (connection === undefined) return;
     connection.session = session;
     connectionOf.set(session, connection);
   }
 
-  /** Returns the connection under a session that has begun. */
+  /** Returns the connection of an HTTP/2 session that was passed to `begin`. */
   of(session: object | undefined): Connection | undefined {
     return session && connectionOf.get(session);
   }
 
   /**
-   * Notes that a known caller calls on a connection; `caller` is undefined where its address is
-   * all that is known. Returns false, and has the connection take no more calls, where the
-   * caller has as many others as it may.
+   * Attributes a connection to an authenticated caller, or to its address if `caller` is undefined.
+   * If the caller is at its limit, this closes the connection gracefully and returns false.
    */
   claim(session: object, caller: string | undefined): boolean {
     const connection = connectionOf.get(session);
@@ -146,7 +145,7 @@ export class Connections {
     return oldest;
   }
 
-  /** Call it while the connection is still counted under its address. */
+  /** Must be called before `connection.owner` changes from the address to the caller. */
   #forgetUnclaimed(connection: Connection): void {
     const ofAddress = this.#unclaimed.get(connection.owner);
     ofAddress?.delete(connection);

@@ -1,6 +1,6 @@
 import { isLoopback, type ListenAddress } from "../base/listen-address.js";
 
-/** The facts that decide who can reach an authority, and what they can do there. */
+/** The settings that determine who can reach an authority and how it is protected. */
 interface Exposure {
   readonly listen: ListenAddress;
   readonly storeKind: "memory" | "redis";
@@ -9,7 +9,7 @@ interface Exposure {
   readonly dangerousPlaintext: boolean;
 }
 
-/** The protections that an authority lacks; none where every one is false. */
+/** The protections that an authority lacks. A field is true if that protection is missing. */
 interface LackingProtection {
   readonly store: boolean;
   readonly tls: boolean;
@@ -17,9 +17,9 @@ interface LackingProtection {
 }
 
 /**
- * Tells which protections are missing where more than this machine can reach an authority:
- * a store that others can share, TLS, and callers to tell apart. `dangerousPlaintext`
- * stands for the latter two where something in front of the authority sees to them (S-25).
+ * Reports which protections are missing for a non-loopback address: a shared store, TLS and
+ * configured callers. `dangerousPlaintext` waives TLS, and without TLS also the callers, for
+ * deployments in which a proxy provides both (S-25).
  */
 export function lackingProtection(exposure: Exposure): LackingProtection {
   const { listen, storeKind, hasTls, hasCallers, dangerousPlaintext } = exposure;
@@ -31,7 +31,7 @@ export function lackingProtection(exposure: Exposure): LackingProtection {
   };
 }
 
-/** Throws where an authority would be reached by more than this machine unprotected. */
+/** Throws if the authority would listen on a non-loopback address without protection. */
 export function refuseExposure(exposure: Exposure): void {
   const { host } = exposure.listen;
   const lacks = lackingProtection(exposure);
@@ -55,18 +55,17 @@ export function refuseExposure(exposure: Exposure): void {
   }
 }
 
-/** The facts that decide who can read the metrics. */
+/** The settings that determine who can read the metrics. */
 interface MetricsExposure {
   readonly listen: ListenAddress;
-  /** True if clients must show a certificate that was verified. */
+  /** True if clients must present a verified certificate. */
   readonly hasClientCertificates: boolean;
   readonly dangerousPlaintext: boolean;
 }
 
 /**
- * Decides if metrics are served over TLS, to clients with a certificate only. This
- * machine reads them in plaintext. Throws where others would, and nobody said that
- * something in front sees to it (S-25, S-30).
+ * Returns true if metrics must be served over mutual TLS. On loopback they are plaintext. Throws if
+ * other machines could read them in plaintext, unless `dangerousPlaintext` is set (S-25, S-30).
  */
 export function isMetricsTls(exposure: MetricsExposure): boolean {
   const { listen, hasClientCertificates, dangerousPlaintext } = exposure;

@@ -6,8 +6,8 @@ type CaUpdate = experimental.CaCertificateUpdate | null;
 type IdentityUpdate = experimental.IdentityCertificateUpdate | null;
 
 /**
- * Hands certificates to a listener that is not grpc-js's: once as they are, and
- * whenever they change. Returns the function that ends that.
+ * Supplies certificates to a listener outside grpc-js, initially and after every change. Returns a
+ * function that unsubscribes.
  */
 export function followCertificates(
   provider: experimental.CertificateProvider,

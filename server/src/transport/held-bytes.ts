@@ -3,27 +3,27 @@ import { Node, Yallist } from "yallist";
 import type { Clock, Timer } from "../base/clock.js";
 
 /*
- * Bounds the memory of requests and replies: requests that are not whole yet or are worked on,
- * and replies that their readers have not taken.
+ * Limits the memory held by requests that are incomplete or being processed, and by responses that
+ * the client has not read yet.
  *
- * A peer decides how long either lasts, and HTTP/2 lets it: it need never end a request, and
- * never make room for a reply. So each is held for a time at most, and the bytes of one
- * connection, of one caller and of the replica have a bound. Above it the one that has waited
- * longest goes first: whoever reads has its replies for milliseconds and loses none, whoever
- * does not read loses its own. A request that is worked on waits for nobody but this replica:
- * it counts, and those that are still to come go.
+ * HTTP/2 lets a peer prolong both: it need never finish a request or open its flow-control window
+ * for a response. So each transfer has a timeout, and the bytes per connection, per caller and per
+ * authority instance are limited. Above a limit, the transfer that has waited longest is dropped
+ * first. A client that reads holds its responses for milliseconds and loses none, whereas a stalled
+ * client loses its own. A request that is being processed counts towards the limits but is never
+ * dropped, because it is not waiting for the peer.
  */
 
-/** The bounds of what is on its way. */
+/** The limits on requests and responses in transit. */
 export interface HeldBytesLimits {
-  /** The time that a request may take, and that a reply may wait for its reader, in ms. */
+  /** How long a request may take to arrive, and a response may wait to be read, in ms. */
   readonly transferWaitMaxMs: number;
   readonly heldBytesPerConnectionMax: number;
   readonly heldBytesPerCallerMax: number;
   readonly heldBytesMax: number;
 }
 
-/** The names of the bounds, as the configuration file has them. */
+/** The names of the limits in the configuration file. */
 type HeldBytesLimit =
   | "transfer_wait_max"
   | "held_bytes_per_connection_max"
@@ -32,42 +32,43 @@ type HeldBytesLimit =
 
 /** The connection and the caller that bytes are held for. */
 export interface HeldFor {
-  /** The connection, by identity. */
+  /** The connection, compared by object identity. */
   readonly connection: object;
-  /** The name that the connection's caller is counted under. */
+  /** The key under which the connection's caller is counted. */
   readonly caller: string;
 }
 
-/** A request or a reply that takes memory until its peer has done its part. */
+/** A request or response that occupies memory until the peer has sent or read it. */
 export interface Holding {
   bytes: number;
-  /** The instant since which its peer has done nothing for it. */
+  /** The time at which the wait for the peer began or was last restarted. */
   sinceMs: number;
   /** False once it was released or dropped. */
   isHeld: boolean;
   readonly scopes: readonly Scope[];
-  /** Its place in the list of each scope. */
+  /** The holding's node in each scope's list. */
   places: readonly Node<Holding>[];
   readonly heldFor: HeldFor;
-  /** Gives the memory back, whatever becomes of the call. */
+  /** Aborts the call to free its memory. */
   readonly drop: () => void;
 }
 
-/** A bound, and what is held within it. */
+/** One byte limit and the transfers that count towards it. */
 interface Scope {
   readonly limit: HeldBytesLimit;
   readonly bytesMax: number;
   bytes: number;
   /**
-   * Those that wait for their peers, in the order of `sinceMs`: the first has waited longest. No
-   * Set: with one, far more of each call outlives a young collection (docs/internals/decisions.md).
+   * The transfers that wait for their peers, longest wait first. This is a linked list because a
+   * Set makes far more per-call objects survive a young-generation garbage collection
+   * (docs/internals/decisions.md).
    */
   readonly holdings: Yallist<Holding>;
 }
 
-/** Counts the bytes of requests and replies on their way, and drops what is too much or too old. */
+/** Counts the bytes in transit, and drops transfers that exceed a size limit or the timeout. */
 export class HeldBytes {
-  /** The number that was dropped, by the limit that it was above. */
+  /** The number of transfers dropped, by the limit that they exceeded. */
   readonly dropped: Record<HeldBytesLimit, number> = {
     transfer_wait_max: 0,
     held_bytes_per_connection_max: 0,
@@ -92,7 +93,7 @@ export class HeldBytes {
     return this.#all.bytes;
   }
 
-  /** Holds bytes until they are released or dropped. `drop` may be called before this returns. */
+  /** Counts bytes until they are released or dropped. `drop` may be called before this returns. */
   hold(heldFor: HeldFor, bytes: number, drop: () => void): Holding {
     const scopes = this.#scopesOf(heldFor);
     const sinceMs = this.#clock.monotonicMs();
@@ -103,7 +104,7 @@ export class HeldBytes {
     return holding;
   }
 
-  /** Holds more for the same: bytes of a request that is not whole yet. */
+  /** Adds newly received bytes to an incomplete request. */
   grow(holding: Holding, bytes: number): void {
     if (!holding.isHeld) return;
     holding.bytes += bytes;
@@ -111,7 +112,7 @@ export class HeldBytes {
     for (const scope of holding.scopes) this.#enforce(scope);
   }
 
-  /** Notes that a request is whole and takes `less` now. It counts on, and is not dropped any more. */
+  /** Marks a request as complete and subtracts `less` bytes. It still counts but is not dropped. */
   keep(holding: Holding, less: number): void {
     if (!holding.isHeld) return;
     holding.bytes -= less;
@@ -119,7 +120,7 @@ export class HeldBytes {
     endWait(holding);
   }
 
-  /** Notes that a reader has taken bytes of a reply: its wait begins anew. */
+  /** Subtracts response bytes that the client has read, and restarts the timeout. */
   taken(holding: Holding, bytes: number): void {
     if (!holding.isHeld) return;
     holding.bytes -= bytes;
@@ -129,7 +130,7 @@ export class HeldBytes {
     beginWait(holding);
   }
 
-  /** Ends holding. A second time does nothing. */
+  /** Stops counting a transfer. It is idempotent. */
   release(holding: Holding, { connection, caller }: HeldFor): void {
     if (!holding.isHeld) return;
     holding.isHeld = false;
@@ -139,7 +140,7 @@ export class HeldBytes {
     if (isEmpty(this.#callers.get(caller))) this.#callers.delete(caller);
   }
 
-  /** Ends the timer. */
+  /** Cancels the timeout timer. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -174,7 +175,7 @@ export class HeldBytes {
     }
   }
 
-  /** Sets the timer for the one that has waited longest. One timer, however many there are. */
+  /** Arms a single timer for the transfer that has waited longest. */
   #arm(): void {
     if (this.#timer !== undefined) return;
     const [longest] = this.#all.holdings;
@@ -198,7 +199,7 @@ export class HeldBytes {
   }
 }
 
-/** Puts a holding behind all that wait, in each of its scopes. */
+/** Appends a holding to the wait list of each of its scopes. */
 function beginWait(holding: Holding): void {
   holding.places = holding.scopes.map(({ holdings }) => {
     const place = new Node(holding);

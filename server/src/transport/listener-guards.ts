@@ -14,32 +14,32 @@ import type { HeldBytes } from "./held-bytes.js";
 import { Transfer } from "./transfers.js";
 
 /*
- * Guards the listeners of grpc-js: sees each connection before TLS costs anything and each call
- * before grpc-js does.
+ * Hooks into the listeners of grpc-js, to see each connection before the TLS handshake and each
+ * call before grpc-js does.
  *
- * grpc-js has no such place. So this looks where it keeps its listeners and puts itself
- * before their handlers. Where they are not found it throws: a limit that is silently off is
- * found by an attacker.
+ * grpc-js has no API for this, so this module finds the listeners in a private field and installs
+ * its handlers first. It throws if it cannot find them, because the limits would otherwise be
+ * disabled silently.
  */
 
-/** A request that has begun: its head, as Node hands it over. */
+/** The headers of a new request, as Node provides them. */
 interface RequestHead {
   readonly path: string;
-  /** Names and values in turn, as they came. */
+  /** Alternating header names and values, as received. */
   readonly rawHeaders: readonly string[];
 }
 
-/** The parts that decide what reaches grpc-js. */
+/** The limiters that decide which connections and calls reach grpc-js. */
 export interface ListenerGuards {
   readonly connections: Connections;
   readonly held: HeldBytes;
   readonly clock: Clock;
   readonly connectionsMax: number;
-  /** The largest head of a request, in bytes as HTTP/2 counts them. Peers are told. */
+  /** The HTTP/2 header list size limit that is advertised to peers, in bytes. */
   readonly headBytesMax: number;
-  /** True for a method whose replies wait by rules of their own. */
+  /** True for a watch stream, which has its own handling of slow readers. */
   readonly isWatch: (path: string) => boolean;
-  /** Answers a call that is refused for its head alone; false: it goes on. */
+  /** Rejects a call based on its headers and returns true, or returns false to let it continue. */
   readonly refuse: (stream: ServerHttp2Stream, head: RequestHead) => boolean;
 }
 
@@ -74,7 +74,7 @@ function listenersOf(server: GrpcServer): readonly Http2Server[] {
 
 function guardConnections(listener: Http2Server, parts: ListenerGuards): void {
   const { connections, connectionsMax } = parts;
-  // The one above the bound is looked at, because it may be another that goes.
+  // Accept one connection above the limit, so that `makeRoom` can choose which one to close.
   listener.maxConnections = connectionsMax + 1;
   listener.on("drop", () => {
     connections.closed.connections_max += 1;

@@ -3,7 +3,7 @@ import { constants } from "node:http2";
 import type { Clock } from "../base/clock.js";
 import { cutConnection } from "./connections.js";
 
-/** A stream of HTTP/2, as far as it is reset. */
+/** The members of an HTTP/2 stream that a reset needs. */
 interface ResettableStream {
   readonly closed: boolean;
   readonly destroyed: boolean;
@@ -12,13 +12,13 @@ interface ResettableStream {
   once(event: "close", listener: () => void): unknown;
 }
 
-/** The time that a reset has to leave, in ms. It waits for nothing but the connection. */
+/** The time allowed for sending a reset, in ms. Only a blocked connection can delay it. */
 const RESET_MS = 1000;
 
 /**
- * Resets a stream, with the code that gRPC maps to RESOURCE_EXHAUSTED. Where not even that
- * leaves, nobody reads the connection, and it is cut: Node would wait for what it has given to
- * the system before it let go of anything.
+ * Resets a stream with the HTTP/2 code that gRPC maps to RESOURCE_EXHAUSTED. If even the reset
+ * cannot be sent, the peer is not reading at all, and the connection is destroyed. Otherwise Node
+ * would hold the memory until its pending socket writes completed.
  */
 export function resetStream(stream: ResettableStream, clock: Clock): void {
   const { session } = stream;

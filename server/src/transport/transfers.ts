@@ -5,23 +5,23 @@ import type { HeldBytes, HeldFor, Holding } from "./held-bytes.js";
 import { resetStream } from "./reset-stream.js";
 
 /*
- * Counts the request and the reply of each call as they come and go (held-bytes.ts).
+ * Counts the bytes of each call's request and response while they are in transit (held-bytes.ts).
  *
- * Node takes a reply whole and says when all of it has gone, which of a page of 4 MB may be
- * never, and a reader that is slow looks the same as one that is not there. So a reply is
- * given to Node in pieces, each when the one before has gone: what is left is counted to the
- * byte and dropped at once, and each piece that goes is a sign of life.
+ * Node accepts a whole response at once and reports only when all of it has been sent. For a 4 MB
+ * page that may never happen, and a slow reader looks the same as a dead one. So a response is
+ * written in chunks, each after the previous one has been sent. The remainder can then be counted
+ * exactly and dropped immediately, and each sent chunk shows that the client is alive.
  */
 
-/** A reply is written in pieces of this size: as much as HTTP/2 sends before a reader answers. */
+/** The chunk size for responses, which matches the default HTTP/2 flow-control window. */
 const PIECE_BYTES = 64 * 1024;
 
-/** The memory that a call takes until its request is whole, beside its bytes, rounded up. */
+/** The approximate memory overhead of a call whose request is incomplete, rounded up. */
 const CALL_BYTES = 16 * 1024;
 
 const NOTHING: Buffer = Buffer.alloc(0);
 
-/** The parts that transfers are counted with. */
+/** The dependencies of `Transfer`. */
 interface TransferParts {
   readonly held: HeldBytes;
   readonly clock: Clock;
@@ -31,37 +31,37 @@ type Written = (error?: Error | null) => void;
 type Write = (bytes: Buffer, written: Written) => boolean;
 type Push = (bytes: Buffer | null, encoding?: BufferEncoding) => boolean;
 
-// The stream of a call is all that its handler can find. A property of it costs less at each
-// call than a WeakMap, which every collection of garbage has to go through.
+// A handler can reach only the call's stream, so the transfer is stored on it. A property is
+// cheaper than a WeakMap, which every garbage collection has to traverse.
 const TRANSFER = Symbol("transfer");
 
-/** A stream, as far as counting changes it. */
+/** The members of a stream that `Transfer` adds or replaces. */
 interface CountedStream {
   [TRANSFER]?: Transfer;
   push: Push;
   write: Write;
 }
 
-/** Returns the transfer of a stream; undefined where none is counted. */
+/** Returns a stream's transfer, or undefined if the stream is not counted. */
 export function transferOf(stream: object | undefined): Transfer | undefined {
   return (stream as CountedStream | undefined)?.[TRANSFER];
 }
 
 /**
- * Takes the place of a stream's own `write`. One function for all streams, as the next: closures
- * and listeners for each call cost more than the counting.
+ * Replaces a stream's `write`. Like `pushCounted`, it is shared by all streams, because closures
+ * and listeners for each call would cost more than the counting.
  */
 function writeCounted(this: object, message: Buffer, written?: Written): boolean {
   transferOf(this)?.write(message, written);
   return true;
 }
 
-/** Takes the place of a stream's own `push`, by which Node hands it what its peer sends. */
+/** Replaces a stream's `push`, which Node calls with the data received from the peer. */
 function pushCounted(this: object, bytes: Buffer | null, encoding?: BufferEncoding): boolean {
   return transferOf(this)?.receive(bytes, encoding) ?? false;
 }
 
-/** Counts the bytes of one call: its request, and one message of its reply at a time. */
+/** Counts the bytes of one call: its request, and one response message at a time. */
 export class Transfer {
   readonly #parts: TransferParts;
   readonly #heldFor: HeldFor;
@@ -70,9 +70,9 @@ export class Transfer {
   #isWhole = false;
   #isWorkedOn = false;
   #reply: Holding | undefined;
-  /** The part of the reply's message that Node has not been given yet. */
+  /** The part of the response message that has not been passed to Node yet. */
   #rest: Buffer = NOTHING;
-  /** The stream's own methods. */
+  /** The stream's original methods. */
   #push: Push | undefined;
   #write: Write | undefined;
 
@@ -86,7 +86,7 @@ export class Transfer {
     });
   }
 
-  /** Counts the request until its stream closes, and while it is worked on. */
+  /** Counts the request until its stream closes, or for as long as it is being processed. */
   countRequest(): void {
     const stream: CountedStream = this.#stream;
     this.#request = this.#hold(CALL_BYTES);
@@ -94,10 +94,10 @@ export class Transfer {
     stream.push = pushCounted;
   }
 
-  /** Takes in what a peer has sent; null: the request is whole. */
+  /** Counts data received from the peer. `null` marks the end of the request. */
   receive(bytes: Buffer | null, encoding: BufferEncoding | undefined): boolean {
     const { held } = this.#parts;
-    // A cancelled stream ends a second time.
+    // A cancelled stream signals its end a second time, which must be ignored.
     if (this.#request !== undefined && !this.#isWhole) {
       this.#isWhole = bytes === null;
       if (bytes === null) held.keep(this.#request, CALL_BYTES);
@@ -107,27 +107,29 @@ export class Transfer {
   }
 
   /**
-   * Counts the request until `finishRequest`, also where its peer has cancelled it meanwhile: the
-   * memory is in use all the same.
+   * Keeps counting the request until `finishRequest`, even if the peer cancels it, because the
+   * handler still uses the memory.
    */
   workOnRequest(): void {
     this.#isWorkedOn = true;
   }
 
-  /** Ends counting the request. */
+  /** Stops counting the request. */
   finishRequest(): void {
     this.#isWorkedOn = false;
     this.#release(this.#request);
   }
 
-  /** Has the stream write each message in pieces, and counts what has not gone. */
+  /** Makes the stream write each message in chunks, and counts the unsent bytes. */
   countReply(): void {
     const stream: CountedStream = this.#stream;
     this.#write = stream.write;
     stream.write = writeCounted;
   }
 
-  /** Writes a message, and tells when all of it has gone. grpc-js writes the next one after that. */
+  /**
+   * Writes a message and calls `written` once it is sent. Only then does grpc-js write the next.
+   */
   write(message: Buffer, written: Written | undefined): void {
     this.#rest = message;
     this.#reply = this.#hold(message.length);

@@ -31,27 +31,27 @@ import { reencryptSessions } from "./reencrypt-sessions.js";
 import { revokeAllSessions, type RevokingEnvironment } from "./revoke-all-sessions.js";
 import { type IncidentEnvironment, setIncidentMode } from "./set-incident-mode.js";
 
-/** Counters of this replica since it started, and gauges of now. */
+/** An authority instance's counters since it started, and its current state. */
 export interface AuthorityStats {
   readonly serverVersion: string;
   readonly store: "memory" | "redis";
   readonly uptimeMs: number;
-  /** Answers by outcome, of ValidateSession and of each item of a batch. */
+  /** The number of validations by outcome, counting each item of a batch. */
   readonly outcomes: ReadonlyMap<ValidationOutcome, number>;
   readonly sessionsCreated: number;
   readonly eventsAppended: number;
-  /** Streams open now. */
+  /** The number of open watch streams. */
   readonly watchers: number;
   readonly syncs: number;
-  /** As this replica last read them; a partition it never read is missing. */
+  /** The last head read from each partition. Partitions that were never read are omitted. */
   readonly heads: readonly Revision[];
   readonly maxStalenessMs: number;
   readonly deploymentId: string;
-  /** The incident mode, where one is running. */
+  /** The active incident mode, or undefined if there is none. */
   readonly incident: IncidentMode | undefined;
 }
 
-/** The parts that the handlers of the admin service work with. */
+/** The dependencies of the admin service's handlers. */
 interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
   readonly store: Store;
   readonly keyring: () => Keyring;
@@ -60,7 +60,7 @@ interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
   readonly stats: () => Promise<AuthorityStats>;
 }
 
-/** Makes the handlers of `AdminService`. The work of each is in the file of its name. */
+/** Creates the handlers of `AdminService`. Each delegates to a file in this folder. */
 export function createAdminService(
   environment: AdminEnvironment,
   calls: CallEnvironment,
@@ -103,7 +103,7 @@ export function createAdminService(
   };
 }
 
-/** Dates the greatest age that is asked for by the store's time, as the entries are. */
+/** Converts `max_age` to `since` by the store's clock, which also timestamps the entries. */
 function datedBy(store: Store, request: ListAuditEventsRequest): ListAuditEventsRequest {
   enforceRules(LIST_AUDIT_RULES, request);
   const { maxAge } = request;

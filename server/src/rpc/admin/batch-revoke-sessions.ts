@@ -19,20 +19,20 @@ import { BATCH_REVOKE_RULES } from "../rules/termination-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import type { RevokingEnvironment } from "./revoke-all-sessions.js";
 
-/** The sessions of one partition that have ended. */
+/** The revocation results for one partition. */
 interface Ended {
   readonly revoked: number;
   readonly alreadyRevoked: number;
-  /** The latest revision of an event about them; undefined before the first. */
+  /** The latest revision among the results, or undefined if there is none yet. */
   readonly revision: Revision | undefined;
   readonly leaseMaxMs: number;
 }
 
 /**
- * Ends each session of a list as RevokeSession does, those of a partition one after the other. So
- * a call that stops half-way has ended some, and a repeat ends the rest. Caches are told of
- * those without a record at no rate: it must keep no other session of a list from ending, and who
- * may call this may fill the log by revoking tenants too.
+ * Revokes each listed session as RevokeSession does, sequentially within each partition. A call
+ * that stops halfway has revoked some sessions, and a retry revokes the rest. Events for unknown
+ * sessions are not rate limited here, because that must not block the other revocations, and an
+ * admin can fill the log by revoking tenants anyway.
  */
 export async function batchRevokeSessions(
   { store, counters, waits }: RevokingEnvironment,

@@ -18,17 +18,17 @@ import { FIND_RULES } from "../rules/admin-rules.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 
 /*
- * FindSessions walks over every session there is, one partition after the other, because an index
- * for a request that is asked a few times a year would cost each login.
+ * FindSessions scans all sessions, one partition at a time. An index would slow every login for a
+ * request that is made a few times a year.
  *
- * Each step looks at a few sessions and is a fraction of a millisecond of Redis; they follow each
- * other and are never side by side, so that others are answered in between. After a bounded number
- * of them the page ends, and its token is the place in the walk.
+ * Each step scans a few sessions and takes under a millisecond in Redis. Steps run sequentially, so
+ * other calls are served in between. A page ends after a bounded number of steps, and its token
+ * holds the scan position.
  */
 
 const PAGE_SIZE_DEFAULT = 50;
 
-/** The steps of one page: some milliseconds of Redis. */
+/** The maximum number of scan steps per page, which takes a few milliseconds in Redis. */
 const STEPS_MAX = 32;
 
 const STATES: Readonly<Partial<Record<SessionState, SessionRecord["state"]>>> = {
@@ -37,10 +37,10 @@ const STATES: Readonly<Partial<Record<SessionState, SessionRecord["state"]>>> = 
   [SessionState.EXPIRED]: "expired",
 };
 
-/** A place in the walk. */
+/** A position in the scan. */
 interface SearchCursor {
   readonly partition: number;
-  /** Undefined: the beginning of the partition. */
+  /** Undefined at the start of a partition. */
   readonly after: string | undefined;
 }
 
@@ -67,7 +67,7 @@ export async function findSessions(
     const { partition } = cursor;
     const found = await store.find({ ...cursor, filter, most: wanted - sessions.length });
     const read = found.records.map((record) => {
-      // Sessions are found in order to be revoked, and that needs no key.
+      // Return a session even if it cannot be decrypted, because revoking it needs no key.
       const facts = openFacts(keyring, record);
       if (facts === undefined) unreadable.add(record.sessionId);
       return sessionOf({ ...record, facts: facts ?? record.facts });
@@ -90,17 +90,17 @@ export async function findSessions(
   };
 }
 
-/** The length of a page token: a partition, a generation and a cursor fit. */
+/** The maximum length of a page token, which holds a partition, a generation and a cursor. */
 const PAGE_TOKEN_CHARS_MAX = 64;
 const PAGE_TOKEN = /^(\d{1,2})\.((?:\d{1,16}-(\d{1,20}))?)$/;
 const CURSORS = 2n ** 64n;
 
-/** Writes a place in the walk as a page token. */
+/** Encodes a scan position as a page token. */
 export function formatPageToken({ partition, after = "" }: SearchCursor): string {
   return Buffer.from(`${partition}.${after}`).toString("base64url");
 }
 
-/** Reads a place in the walk and nothing else: a forged one only chooses where to go on. */
+/** Parses a page token. It is only a scan position, so forging one grants no access. */
 export function parsePageToken(text: string): SearchCursor {
   if (text === "") {
     return { partition: 0, after: undefined };

@@ -21,45 +21,44 @@ import { LIST_AUDIT_RULES } from "../rules/admin-rules.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 
 /*
- * ListAuditEvents makes one list of three streams in each of sixteen partitions, newest first.
+ * ListAuditEvents merges the three audit streams of each of the 16 partitions, newest first.
  *
- * All entries have one order: by instant, and within an instant by stream and place in the
- * stream. So a page ends at one place, whatever the number of streams, and the page token is
- * that place.
+ * Entries are totally ordered by time, then by stream, then by offset in the stream. One cursor
+ * therefore marks the end of a page across all streams, and the page token encodes it.
  *
- * The store filters, and each read looks at a bounded number of entries. The stream that was
- * read least far back is read next, because nothing below its end can be told yet. Reads
- * follow each other and are never side by side, so that others are answered in between. After
- * a bounded number of them the page ends: it may be short, even empty, and not the last.
+ * The store applies the filter, and each read scans a bounded number of entries. The stream that
+ * has been read least far back is read next, because no older entry can be returned until it
+ * catches up. Reads run sequentially, so other calls are served in between. A page ends after a
+ * bounded number of reads, so a short or empty page is not necessarily the last.
  */
 
 const PAGE_SIZE_DEFAULT = 50;
 
-/** The entries looked at for one page: some milliseconds of Redis, in pieces of one at most. */
+/** The maximum entries scanned per page: a few ms in Redis, in reads of at most 1 ms each. */
 const SCAN_MAX = 4_000;
 
-/** The entries of one read where all match. */
+/** The maximum number of entries per read if there is no filter. */
 const STRETCH_MAX = 100;
 
-/** The streams in the order in which what happened in one instant is listed. */
+/** All audit streams, in the order that breaks ties between entries with the same timestamp. */
 const SOURCES = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
   AUDIT_STREAMS.map((stream) => ({ partition, stream })),
 )
   .flat()
-  // Expiries come last, so that the page tokens of a version without them mean the same.
+  // Expiry streams come last, so that page tokens from older servers without them stay valid.
   .sort((a, b) => Number(a.stream === "expired") - Number(b.stream === "expired"))
   .map((at, source) => ({ ...at, source }));
 
-/** A place in the whole list. */
+/** A position in the merged list. */
 interface Cursor extends AuditOffset {
   /** The position of its stream in `SOURCES`. */
   readonly source: number;
 }
 
-/** A stream that may have more. */
+/** A stream that may have more entries to read. */
 interface Reading extends Pick<AuditQuery, "partition" | "stream"> {
   readonly source: number;
-  /** The place down to which it was read; undefined: nothing yet. */
+  /** The oldest position read so far, or undefined before the first read. */
   readonly end: Cursor | undefined;
 }
 
@@ -111,8 +110,8 @@ function isFiltered({ tenantId, subject, sessionId }: ListAuditEventsRequest): b
 }
 
 /**
- * Lists the streams that can have what is asked for. A session and a subject have one partition for
- * their changes; refusals are with their caller, and name no subject.
+ * Lists the streams that can contain matches. The changes of a session or subject are all in one
+ * partition. Denials are stored in their caller's partition and have no subject.
  */
 function readingsOf({ tenantId, subject, sessionId }: ListAuditEventsRequest): readonly Reading[] {
   const partitions = [
@@ -124,7 +123,7 @@ function readingsOf({ tenantId, subject, sessionId }: ListAuditEventsRequest): r
   ).map((at) => ({ ...at, end: undefined }));
 }
 
-/** Orders streams: first one that was not read yet, then that whose end is newest. */
+/** Orders streams for reading: unread ones first, then the one read least far back. */
 function leastReadFirst(a: Reading, b: Reading): number {
   if (a.end === undefined || b.end === undefined) {
     return Number(a.end !== undefined) - Number(b.end !== undefined);
@@ -136,7 +135,9 @@ function isAbove(listed: Cursor, end: Cursor | undefined): boolean {
   return end !== undefined && newestFirst(listed, end) <= 0;
 }
 
-/** Makes a page of what can be told, newest first, down to `end`; undefined: down to the last entry. */
+/**
+ * Builds a page from sorted entries. `end` is where reading stopped, or undefined if it is done.
+ */
 function toPage(
   ready: readonly Listed[],
   pageSize: number,
@@ -149,7 +150,7 @@ function toPage(
   };
 }
 
-/** Converts an entry to the contract's message. */
+/** Converts an entry to its protobuf message. */
 function toWireAuditEvent(entry: AuditEntry): AuditEvent {
   return {
     eventId: entry.eventId,
@@ -168,7 +169,7 @@ function toWireAuditEvent(entry: AuditEntry): AuditEvent {
   };
 }
 
-/** The place to read a stream on from: at the cursor's instant, earlier streams are done. */
+/** Returns where to resume a stream. At the cursor's timestamp, earlier streams are finished. */
 function startOf(cursor: Cursor | undefined, source: number): AuditOffset | undefined {
   if (cursor === undefined || source === cursor.source) {
     return cursor;
@@ -185,7 +186,7 @@ function newestFirst(a: Cursor, b: Cursor): number {
   return a.source === b.source ? b.order - a.order : a.source - b.source;
 }
 
-/** The length of a page token: an instant, an order and a stream fit. */
+/** The maximum length of a page token, which holds a timestamp, an offset and a stream. */
 const PAGE_TOKEN_CHARS_MAX = 64;
 const PAGE_TOKEN = /^(\d{1,15})\.(\d{1,15})\.(\d{1,2})$/;
 
@@ -193,7 +194,7 @@ function formatPageToken({ atMs, order, source }: Cursor): string {
   return Buffer.from(`${atMs}.${order}.${source}`).toString("base64url");
 }
 
-// A place in a list and nothing else: a forged one only chooses where to read on.
+// A page token is only a position in the list, so forging one grants no access.
 function parsePageToken(text: string): Cursor | undefined {
   if (text === "") {
     return undefined;

@@ -8,24 +8,24 @@ import type { RevocationHub } from "../../watch/tail/revocation-hub.js";
 import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../rules/admin-rules.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 
-/** The parts that ListWatchers reads. */
+/** The dependencies of the ListWatchers handler. */
 export interface WatchersEnvironment {
   readonly watchers: WatcherRegistry;
   readonly instances: SyncedInstances;
   readonly hub: RevocationHub;
 }
 
-/** One line of the list, made only where it is on the page. */
+/** One row of the list. It is converted only if it is on the requested page. */
 interface Line {
-  /** The place of the line in the list: lines go by it as texts do. */
+  /** The row's sort key, compared as a string. */
   readonly place: string;
   readonly toWire: () => Watcher;
 }
 
 /**
- * Lists every open stream of this replica, and then every instance without one that synced
- * with it lately: its stream may be at another replica, or cut. A line keeps its place, so
- * that what comes and goes between two pages makes no other line appear twice or not at all.
+ * Lists this authority instance's open streams, followed by the clients that recently sent it a
+ * Sync but have no stream here. Their stream may be on another instance or disconnected. Sort keys
+ * are stable, so changes between two pages do not duplicate or skip other rows.
  */
 export function listWatchers(
   environment: WatchersEnvironment,
@@ -63,7 +63,7 @@ function linesOf({ watchers, instances, hub }: WatchersEnvironment): Line[] {
       toWire: () => ({
         ...describe(instance.identity, instance),
         position: instance.position.map(toWireRevision),
-        // As of its last Sync, which took it to the heads of then.
+        // The position is that of the client's last Sync, so the lag may be overstated.
         lagEvents: BigInt(hub.lagOf(instance.position)),
         streaming: false,
       }),
@@ -87,16 +87,16 @@ function describe(
   };
 }
 
-// As many as the largest whole number has.
+// The number of digits in the largest safe integer.
 const PLACE_DIGITS = 16;
-/** The length of a page token: the names of a watcher fit. */
+/** The maximum length of a page token, which must fit a watcher's identity. */
 const PAGE_TOKEN_CHARS_MAX = 2048;
 
 function formatPageToken(place: string): string {
   return Buffer.from(place).toString("base64url");
 }
 
-// A place in a list and nothing else: a forged one only chooses where to read on.
+// A page token is only a position in the list, so forging one grants no access.
 function parsePageToken(text: string): string {
   const place = Buffer.from(text.slice(0, PAGE_TOKEN_CHARS_MAX), "base64url").toString();
   if (text !== "" && (text.length > PAGE_TOKEN_CHARS_MAX || !/^[12] ./.test(place))) {

@@ -11,33 +11,33 @@ import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { formatPageToken, parsePageToken } from "./find-sessions.js";
 
 /*
- * ReencryptSessions takes one step of the walk of FindSessions, and writes anew what is not under
- * the present key. A session is rewritten whole or not at all and says itself which key it is
- * under, so the walk may be cut off anywhere, and keeps nothing but its page token.
+ * ReencryptSessions runs one step of the FindSessions scan and rewrites the sessions that are not
+ * encrypted with the current write key. Each session is rewritten atomically and records its own
+ * key id, so the scan can be interrupted at any point. Its only state is the page token.
  */
 
-/** The sessions of one page, about: one step of a search. */
+/** The approximate number of sessions per page, which is one scan step. */
 const PAGE_SESSIONS = 32;
 
-/** The most attempts at rewriting a session that updates keep overtaking. */
+/** The maximum number of attempts to rewrite a session that is being updated concurrently. */
 const REWRITE_ATTEMPTS_MAX = 3;
 
 const ALL = { tenantId: undefined, state: undefined, createdBeforeMs: undefined, factsWith: [] };
 
-/** The store, with facts as they are stored, and the keys. */
+/** The keys, and a store that returns session data without decrypting it. */
 interface Reencrypting {
   readonly store: Pick<SessionStore, "find" | "read" | "rewrite">;
   readonly keyring: Keyring;
 }
 
-/** Brings a page of sessions under the present key. */
+/** Re-encrypts one page of sessions with the current write key. */
 export async function reencryptSessions(
   environment: Reencrypting,
   request: ReencryptSessionsRequest,
   context: Pick<CallContext, "check">,
 ): Promise<ReencryptSessionsResponse> {
   enforceRules(REENCRYPT_RULES, request);
-  // A replica that has not read the new configuration yet would undo the work of the others.
+  // An authority instance with an outdated configuration would undo the work of the others.
   const keyId = environment.keyring.writeKey?.id ?? "";
   if (request.keyId !== keyId) {
     throw invalidField(
@@ -72,7 +72,7 @@ async function reencrypt({ store, keyring }: Reencrypting, sessionId: string) {
     let isWhole = true;
     const history: EarlierFacts[] = [];
     for (const entry of record.history ?? []) {
-      // An earlier version whose key is lost must not keep the rest under an old one.
+      // A history version whose key is lost must not prevent re-encrypting the rest.
       const resealed = resealFacts(keyring, { sessionId, facts: entry.facts });
       isWhole &&= resealed !== undefined;
       isChanged ||= resealed !== undefined && resealed !== entry.facts;

@@ -14,7 +14,7 @@ import { REVOKE_ALL_RULES } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 
-/** The parts that end sessions. */
+/** The dependencies of the admin handlers that revoke sessions. */
 export interface RevokingEnvironment {
   readonly store: SessionStore;
   readonly counters: {

@@ -11,18 +11,18 @@ import { incidentRules } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { effectiveWithinMs, toEffectiveWithin } from "../wire/effective-within.js";
 
-/** The parts that SetIncidentMode works with. */
+/** The dependencies of the SetIncidentMode handler. */
 export interface IncidentEnvironment {
   readonly store: Pick<Store, "setIncident" | "replacedForMs">;
-  /** The staleness bound L of quiet times, in ms. */
+  /** The configured staleness bound L, which applies outside incident mode, in ms. */
   readonly maxStalenessMs: number;
 }
 
 /**
- * Tightens the deployment for a time. Leases that were granted before hold until they lapse:
- * for the old bound, counted from when the last replica has heard of the new one or, if it
- * hears nothing, has stopped granting. The last call replaces the mode as a whole; a setting
- * that it leaves out is as configured.
+ * Applies temporary restrictions to the deployment. Leases granted earlier stay valid for the old
+ * bound, counted from when the last authority instance has learned of the new mode or, if it cannot
+ * reach the store, has stopped granting leases. Each call replaces the whole mode, so an omitted
+ * setting returns to its configured value.
  */
 export async function setIncidentMode(
   environment: IncidentEnvironment,
@@ -59,12 +59,12 @@ async function setEverywhere(
   if (lead.highest === lead.rank) {
     return lead.set;
   }
-  // A later call overtook this one, which is settled by going after it; or the first partition
-  // has lost in a failover how far it had counted.
+  // Another partition has a higher rank, because a concurrent call overtook this one or partition 0
+  // lost its rank counter in a failover. Write the mode again with a rank above it.
   return (await setRanked(store, { ...setting, audit: undefined }, lead.highest + 1)).set;
 }
 
-/** Ranks the call in the first partition, then sets the others by that rank. */
+/** Takes a rank from partition 0, then writes the mode to the others with that rank. */
 async function setRanked(
   store: IncidentEnvironment["store"],
   setting: Setting,
@@ -80,7 +80,7 @@ async function setRanked(
   return { set, rank, highest: Math.max(...set.map((one) => one.rank)) };
 }
 
-/** The words of the audit trail: its reader wants to know more than that there was a call. */
+/** Describes the settings for the audit trail entry. */
 function describe(mode: Omit<Setting, "audit" | "reasonAdmin">): string {
   if (mode.lastsMs === 0) {
     return "ended";

@@ -7,16 +7,15 @@ import { isObject, transportOf } from "../wire/http2-stream.js";
 import { NotStartedError, RpcError } from "../wire/status.js";
 
 /*
- * Names the caller of each call.
+ * Identifies the caller of each call.
  *
- * A caller is known by the names in its verified client certificate, or, where
- * TLS ends in front of the authority or clients have no certificates, by the
- * service key in `authorization: Bearer …`. The certificate decides where it names
- * somebody. What a proxy says about a client in other metadata is never believed
- * (S-26, S-32).
+ * A caller is identified by the names in its verified client certificate, or by the service key in
+ * `authorization: Bearer …` if a proxy terminates TLS or clients have no certificates. A
+ * certificate that matches a caller takes precedence. Client details that a proxy adds in other
+ * metadata are never trusted (S-26, S-32).
  */
 
-/** A call of grpc-js of any kind, as far as it says who calls. */
+/** The members of a unary or streaming grpc-js call that authentication needs. */
 export interface IncomingCall {
   readonly metadata: Metadata;
   getPath(): string;
@@ -25,25 +24,28 @@ export interface IncomingCall {
 
 const IDENTITY = Symbol("identity");
 
-/** The metadata of one call, which is identified before its message and with it, and hashed once. */
+/**
+ * Metadata that caches its caller. A call is authenticated both before and after its message
+ * arrives, and this avoids hashing the service key twice.
+ */
 interface IdentifiedMetadata extends Metadata {
   [IDENTITY]?: { readonly directory: CallerDirectory; readonly caller: Caller };
 }
 
-/** Names the callers of calls. */
+/** Authenticates calls against the configured callers. */
 export class Authentication {
   readonly #directory: () => CallerDirectory | undefined;
-  // By connection: reading a certificate takes longer than a validation.
+  // Cached per connection, because reading a certificate takes longer than a validation.
   readonly #names = new WeakMap<object, PeerNames>();
 
-  /** `directory` is asked at each call, because callers can be configured anew. */
+  /** `directory` is called for every call, because the configuration can be reloaded. */
   constructor(directory: () => CallerDirectory | undefined) {
     this.#directory = directory;
   }
 
   /**
-   * Returns the caller. Throws `CALLER_UNKNOWN` where nobody can say who it is, and
-   * `NOT_STARTED` where the call is over already.
+   * Returns the caller. Throws `CALLER_UNKNOWN` if the credentials match no caller, and
+   * `NOT_STARTED` if the call has already ended.
    */
   identify(call: IncomingCall): Caller {
     const directory = this.#directory();
@@ -55,7 +57,7 @@ export class Authentication {
     if (metadata[IDENTITY]?.directory === directory) return metadata[IDENTITY].caller;
     const caller = directory.findByPeer(names) ?? findByKey(directory, metadata);
     if (caller === undefined) {
-      // One sentence for every reason: which it was would help whoever is guessing.
+      // Use one message for every cause, because details would help someone who is guessing keys.
       throw new RpcError(
         "CALLER_UNKNOWN",
         "The request has no client certificate or service key that matches a configured " +
@@ -73,15 +75,15 @@ export class Authentication {
     }
     const connection = transport.session;
     if (!isObject(connection)) {
-      // The stream has been reset since, and grpc-js could not say any more who it came from.
+      // The stream has been reset, so grpc-js can no longer identify its peer.
       throw new NotStartedError(true);
     }
     const known = this.#names.get(connection);
     if (known !== undefined) {
       return known;
     }
-    // grpc-js gives no certificate of a peer that was not verified; before 1.14.5 it did, so the
-    // connection is asked too (INC-10).
+    // Before 1.14.5, grpc-js also returned the certificates of unverified peers, so check the
+    // connection's verification status as well (INC-10).
     const certificate = isVerifiedPeer(connection) && call.getAuthContext().sslPeerCertificate;
     const names = parsePeerNames(certificate === false ? undefined : certificate?.subjectaltname);
     this.#names.set(connection, names);
@@ -99,7 +101,7 @@ const BEARER = /^Bearer ([\x21-\x7e]{1,256})$/i;
 
 function findByKey(directory: CallerDirectory, metadata: Metadata): Caller | undefined {
   const values = metadata.get("authorization");
-  // Of two, a proxy may have checked the other.
+  // Reject duplicate headers, because a proxy may have checked a different one.
   const [value] = values;
   if (values.length !== 1 || typeof value !== "string") {
     return undefined;

@@ -2,7 +2,7 @@ import { type Caller, mayTouch } from "../../callers/caller.js";
 import { RpcError } from "../wire/status.js";
 import { methodAt, type TenantScope } from "./methods.js";
 
-/** Throws `CALLER_NOT_ALLOWED` where the caller may not make this call. */
+/** Throws `CALLER_NOT_ALLOWED` if the caller's roles or tenants do not allow this call. */
 export function authorize(caller: Caller, path: string, request: unknown): void {
   const row = methodAt(path);
   if (row?.roles.some((role) => caller.roles.has(role)) !== true) {
@@ -20,7 +20,7 @@ export function authorize(caller: Caller, path: string, request: unknown): void 
   }
 }
 
-/** Throws `CALLER_NOT_ALLOWED` where the caller may not touch the tenant. */
+/** Throws `CALLER_NOT_ALLOWED` if the caller may not access the tenant. */
 export function requireTenant(caller: Caller, tenantId: string): void {
   if (!mayTouch(caller, tenantId)) {
     throw notAllowed(
@@ -31,8 +31,8 @@ export function requireTenant(caller: Caller, tenantId: string): void {
 }
 
 /**
- * Returns the tenants whose events a caller is told; undefined: every one. `asked` are the
- * tenants that it asked for; none of them means all that it has.
+ * Returns the tenants whose events a caller receives, or undefined for all tenants. `asked` lists
+ * the requested tenants. If it is empty, the caller gets all tenants that it may access.
  */
 export function tenantsToWatch(
   { tenants }: Caller,
@@ -41,7 +41,7 @@ export function tenantsToWatch(
   return asked.length > 0 ? asked : tenants && [...tenants].sort();
 }
 
-/** True if a stream that a caller opened is the one it would get with its rights of now. */
+/** True if the stream covers the same tenants under the caller's old and new permissions. */
 export function seesTheSame(request: unknown, before: Caller, now: Caller): boolean {
   const asked = tenantIdsIn(request);
   const [then, today] = [before, now].map((caller) => tenantsToWatch(caller, asked));
@@ -52,7 +52,7 @@ function requireTenants(caller: Caller, scope: TenantScope, request: unknown): v
   switch (scope) {
     case "field":
     case "optional":
-      // An empty field is no tenant's, so a caller of some tenants has to name one.
+      // An empty id matches no tenant, so a caller that is limited to some tenants must name one.
       requireTenant(caller, tenantIdIn(request));
       return;
     case "filter":
@@ -72,7 +72,7 @@ function tenantIdIn(request: unknown): string {
 
 function tenantIdsIn(request: unknown): readonly string[] {
   const value = fieldOf(request, "tenantIds");
-  // A value that is no list of text names no caller's tenant.
+  // Map a malformed value to the empty id, which no restricted caller may access.
   return Array.isArray(value) ? value.map((id) => (typeof id === "string" ? id : "")) : [""];
 }
 

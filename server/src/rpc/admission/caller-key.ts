@@ -1,20 +1,20 @@
 import { type Caller, LOCAL_CALLER } from "../../callers/caller.js";
 
 /**
- * Returns the name that a caller's calls are counted under: its own where it is known, and
- * the address it calls from where callers are not told apart. `peer` is `host:port` as
- * grpc-js has it; the port is of one connection and not of a caller.
+ * Returns the key under which limits count a caller's calls: its name, or its IP address if no
+ * callers are configured. `peer` is `host:port` from grpc-js. The port is dropped because it
+ * differs for each connection.
  */
 export function callerKey(caller: Caller, peer: string): string {
   return caller === LOCAL_CALLER ? `address ${hostOf(peer)}` : `caller ${caller.name}`;
 }
 
-/** True if a name that `callerKey` gave is an address. */
+/** True if a key from `callerKey` is based on an address. */
 export function isAddress(key: string): boolean {
   return key.startsWith("address ");
 }
 
-/** Returns the name that a caller's streams are counted under: one instance, not the fleet. */
+/** Returns the key for counting streams. It includes the address, so the limit is per host. */
 export function streamKey(caller: Caller, peer: string): string {
   return `${caller.name} ${hostOf(peer)}`;
 }

@@ -3,25 +3,25 @@ import type { Connections } from "../../transport/connections.js";
 import { isObject, transportOf } from "../wire/http2-stream.js";
 import { RpcError } from "../wire/status.js";
 
-/** The time after which a refused caller may try again, in ms: a connection has to end first. */
+/** The retry delay for a rejected caller, in ms. One of its connections must close first. */
 const RETRY_MS = 1000;
 
-/** Says of each connection whose it is, once a known caller has called on it (S-40). */
+/** Attributes each connection to the first authenticated caller that uses it (S-40). */
 export class ConnectionClaims {
   readonly #connections: Connections;
   readonly #max: number;
 
-  /** `max` is the most of one caller; 0: any number. */
+  /** `max` is the connection limit per caller, or 0 for no limit. */
   constructor(connections: Connections, max: number) {
     this.#connections = connections;
     this.#max = max;
   }
 
-  /** Claims the connection of a call. Throws RATE_LIMITED where its caller has as many as it may. */
+  /** Attributes a call's connection to its caller. Throws RATE_LIMITED if it has too many. */
   claim(call: object, caller: Caller): void {
     const session = transportOf(call)?.session;
     if (!isObject(session)) return;
-    // A local caller is the address that the connection is counted under already.
+    // Without configured callers, the connection stays counted under its address.
     const owner = caller === LOCAL_CALLER ? undefined : `caller ${caller.name}`;
     if (!this.#connections.claim(session, owner)) {
       throw new RpcError(

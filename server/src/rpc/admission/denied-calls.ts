@@ -10,23 +10,26 @@ import type { AuditOrigin } from "../../store/commands/audit-origin.js";
 import type { RpcError } from "../wire/status.js";
 import type { Authentication, IncomingCall } from "./authentication.js";
 
-/** The refused calls that may wait to be recorded. More are counted and dropped. */
+/** The size of the queue of pending audit entries. Entries beyond it are counted and dropped. */
 interface Capacity {
   readonly all: number;
-  /** The share of one caller, or of all unauthenticated peers: one that floods hides no other refusals. */
+  /**
+   * The limit per caller, so that one caller's flood cannot hide the denials of others. All
+   * unauthenticated peers count as one caller.
+   */
   readonly ofCaller: number;
 }
 
-/** The room for calls that are refused here, one entry each. */
+/** The queue size for calls that this authority instance denies, at one entry per call. */
 const CALLS: Capacity = { all: 256, ofCaller: 64 };
 
 /**
- * The room for what caches refused. One report has up to 65 entries, and the instances of a service
- * report when they like: sixteen of them at once find room.
+ * The queue size for binding mismatches that SDKs report. A report has up to 65 entries, and a
+ * service's processes may report at the same time, so 16 full reports per caller fit.
  */
 export const REPORTED: Capacity = { all: 4_160, ofCaller: 1_040 };
 
-/** The time between two batches, in ms. With their size it bounds what a flood can write. */
+/** The interval between batches, in ms. With the batch size, it limits what a flood can write. */
 const FLUSH_MS = 100;
 
 const DENIALS: ReadonlySet<string> = new Set(["CALLER_NOT_ALLOWED", "CALLER_UNKNOWN"]);
@@ -37,28 +40,28 @@ interface CallTarget {
   readonly sessionId: string;
 }
 
-/** The reason of a refusal, and the status that was answered. */
+/** The reason for a denial, and the status code that the caller received. */
 interface Refusal {
   readonly reason: string;
   readonly code: GrpcCode;
 }
 
-/** The parts that recording refused calls takes. */
+/** The dependencies of `DeniedCalls`. */
 interface DeniedCallsEnvironment {
   readonly trail: Pick<AuditTrail, "appendDenied">;
   readonly clock: Clock;
   readonly log: Log;
   readonly authentication: Pick<Authentication, "identify">;
-  /** @default the room for calls that are refused here */
+  /** @default `CALLS` */
   readonly capacity?: Capacity;
 }
 
 /**
- * Records the calls that were refused because of who called (S-45).
+ * Writes calls that failed authentication or authorization to the audit trail (S-45).
  *
- * Anybody can be refused as often as they like. So no call waits for its record, the
- * waiting records are bounded, and a flood writes 64 entries every 100 ms at most. Records
- * that are dropped, or could not be written because the store is away, are counted.
+ * Anyone can cause unlimited denials. Therefore no call waits for its entry, the queue is bounded,
+ * and at most 64 entries are written every 100 ms. Entries that overflow the queue, or that cannot
+ * be written because the store is unreachable, are counted as dropped.
  */
 export class DeniedCalls {
   readonly #environment: DeniedCallsEnvironment;
@@ -71,12 +74,12 @@ export class DeniedCalls {
     this.#environment = environment;
   }
 
-  /** Refused calls that left no entry in the audit trail. */
+  /** The number of denials that could not be written to the audit trail. */
   get dropped(): number {
     return this.#dropped;
   }
 
-  /** Records a failed call where it was refused because of who called. */
+  /** Records a failed call if it failed authentication or authorization. */
   note(call: IncomingCall, request: unknown, error: RpcError): void {
     if (DENIALS.has(error.reason)) {
       const origin = { method: call.getPath().slice(1), caller: this.#nameOf(call) };
@@ -84,14 +87,14 @@ export class DeniedCalls {
     }
   }
 
-  /** Records a failed item of a call that was answered, where it was refused for such a reason. */
+  /** Records a failed batch item if it failed authentication or authorization. */
   noteItem(origin: AuditOrigin, item: unknown, error: RpcError): void {
     if (DENIALS.has(error.reason)) this.#record(origin, targetIn(item), error);
   }
 
   /**
-   * Records that a token was presented from elsewhere than its session is bound to, which is
-   * how a stolen one looks (S-31). The call is answered, so its status is OK.
+   * Records that a token failed its session's binding check, which suggests theft (S-31). The call
+   * itself succeeds, so the entry has the status OK.
    */
   noteMismatch(origin: AuditOrigin, asked: CallTarget, reason = "BINDING_MISMATCH"): void {
     this.#record(origin, asked, { reason, code: GrpcCode.OK });
@@ -120,7 +123,7 @@ export class DeniedCalls {
     this.#schedule();
   }
 
-  /** Returns the caller's name; empty where the call was refused because it has none. */
+  /** Returns the caller's name, or an empty string if the caller is not authenticated. */
   #nameOf(call: IncomingCall): string {
     try {
       return this.#environment.authentication.identify(call).name;
@@ -175,22 +178,22 @@ export class DeniedCalls {
   }
 }
 
-// One caller's refusals are in one place and can push out only their like.
+// All denials of a caller go to one partition, where they can evict only other denials.
 function partitionOfCaller({ caller }: AuditOrigin): number {
   return (hashParts(caller)[0] ?? 0) & (PARTITION_COUNT - 1);
 }
 
-// A refused caller's text has not been checked: it is cut to what an identifier may be, and a token
-// in the place of one is left out (S-04).
+// The fields of a denied request have not been validated. They are truncated to the length of an
+// identifier, and any token in them is redacted (S-04).
 const TEXT_CHARS_MAX = 128;
-// Control characters and halves of a pair that the cut has left.
+// Matches control characters, and lone surrogates left by the truncation.
 const UNPRINTABLE = /[\p{Cc}\p{Cs}]/gu;
 
 function targetIn(request: unknown): CallTarget {
   return { tenantId: tenantIn(request), sessionId: sessionIn(request) };
 }
 
-/** Returns the tenant that a call asked for; empty if it asked for several. */
+/** Returns the tenant that a request names, or an empty string if it names several. */
 function tenantIn(request: unknown): string {
   const several = fieldOf(request, "tenantIds");
   return Array.isArray(several) && several.length === 1
@@ -198,7 +201,7 @@ function tenantIn(request: unknown): string {
     : toText(fieldOf(request, "tenantId"));
 }
 
-/** Returns the session that a call named. Never a token, which may stand in the same place. */
+/** Returns the session id that a request names. It never returns a token from the same oneof. */
 function sessionIn(request: unknown): string {
   const target = fieldOf(request, "target");
   const kind = fieldOf(target, "$case");

@@ -1,23 +1,22 @@
 import type { Clock, Timer } from "../../base/clock.js";
 
 /*
- * Measures how far the event loop is behind.
+ * Measures the delay of the event loop.
  *
- * A single late timer says little: a garbage collection, a large reply, a machine
- * that was suspended. What hurts callers is a delay that does not go away. So the
- * least of the last few samples counts, as in CoDel: it is high only where every
- * one of them was. The delay of the store is judged in the same way.
+ * One late timer means little: it may be a garbage collection, a large response or a suspended
+ * machine. Only a persistent delay hurts callers. As in CoDel, the minimum of the last few samples
+ * is used, which is high only if all of them were. The store's latency is measured the same way.
  */
 
 const SAMPLE_MS = 100;
 const SAMPLES = 5;
 
-/** A delay that does not go away: the least of the last five samples, 0 before there are so many. */
+/** Tracks a persistent delay: the minimum of the last five samples, or 0 until there are five. */
 export class StandingDelay {
   readonly #samples: number[] = [];
   #leastMs = 0;
 
-  /** The delay that each of the last samples had at least, in ms. */
+  /** The minimum of the recent samples, in ms. */
   get leastMs(): number {
     return this.#leastMs;
   }
@@ -28,7 +27,7 @@ export class StandingDelay {
     if (this.#samples.length > SAMPLES) {
       this.#samples.shift();
     }
-    // Here and not where it is asked for, which is at every call.
+    // Computed here rather than in the getter, which runs on every call.
     this.#leastMs = this.#samples.length < SAMPLES ? 0 : Math.min(...this.#samples);
   }
 }
@@ -46,12 +45,12 @@ export class EventLoopDelay {
     this.#onSample = onSample;
   }
 
-  /** The time by which timers have been late for half a second at least, in ms. */
+  /** The minimum timer delay over the last half second, in ms. */
   get standingMs(): number {
     return this.#lateness.leastMs;
   }
 
-  /** Begins to measure. */
+  /** Starts sampling. */
   start(): void {
     const dueMs = this.#clock.monotonicMs() + SAMPLE_MS;
     this.#timer = this.#clock.setTimer(SAMPLE_MS, () => {
@@ -61,7 +60,7 @@ export class EventLoopDelay {
     });
   }
 
-  /** Ends measuring. */
+  /** Stops sampling. */
   stop(): void {
     this.#timer?.cancel();
   }

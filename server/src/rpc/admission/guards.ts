@@ -8,14 +8,14 @@ import { MetadataLimit } from "./metadata-limit.js";
 import { Overload, type OverloadLimits } from "./overload.js";
 import { type RateLimitSettings, RateLimits } from "./rate-limits.js";
 
-/** The limits of the guards. */
+/** The limits that `Guards` enforces. */
 interface GuardLimits extends OverloadLimits, RateLimitSettings, ConnectionLimits, HeldBytesLimits {
   readonly metadataBytesMax: number;
-  /** The streams of one caller from one address. 0: any number. */
+  /** The maximum number of streams per caller and address, or 0 for no limit. */
   readonly streamsPerPeerMax: number;
 }
 
-/** Keeps callers from taking more than their share, and all of them from taking too much. */
+/** Holds the limiters that protect the process from a single caller and from the total load. */
 export class Guards {
   readonly overload: Overload;
   readonly rates: RateLimits;
@@ -23,14 +23,14 @@ export class Guards {
   readonly metadata: MetadataLimit;
   readonly connections: Connections;
   readonly claims: ConnectionClaims;
-  /** The requests and replies on their way. */
+  /** Tracks the memory of requests and responses in transit. */
   readonly held: HeldBytes;
   readonly #delay: EventLoopDelay;
   readonly #storeWait = new StandingDelay();
 
   /**
-   * `clock` is the one that calls are timed by; the event loop is late by the system's.
-   * `storeWaitMs` tells the least time that an answer of the store took lately.
+   * `clock` times calls, whereas event loop delay always uses the system clock. `storeWaitMs`
+   * returns the store's lowest recent response time.
    */
   constructor(limits: GuardLimits, clock: Clock, storeWaitMs: () => number) {
     this.#delay = new EventLoopDelay(systemClock, () => {
@@ -49,7 +49,7 @@ export class Guards {
     this.held = new HeldBytes(limits, clock);
   }
 
-  /** The number of refusals of each limit, by its name in the file. */
+  /** The number of rejections per limit, keyed by the limit's name in the configuration file. */
   get refusals(): ReadonlyMap<string, number> {
     return new Map([
       ...this.rates.refusals,
@@ -61,12 +61,12 @@ export class Guards {
     ]);
   }
 
-  /** Begins to watch the event loop. */
+  /** Starts sampling the event loop delay. */
   start(): void {
     this.#delay.start();
   }
 
-  /** Ends watching it. */
+  /** Stops all timers. */
   stop(): void {
     this.#delay.stop();
     this.held.stop();

@@ -1,15 +1,15 @@
 import { RpcError } from "../wire/status.js";
 
-/** The time after which a refused stream may be asked for again, in ms. */
+/** The retry delay for a rejected stream, in ms. */
 export const STREAM_RETRY_MS = 1000;
 
-/** Counts the streams of each caller from each address, so that none takes them all (S-40). */
+/** Limits the streams per caller and address, so that one client cannot take them all (S-40). */
 export class HeldStreams {
   readonly #max: number;
   readonly #held = new Map<string, number>();
   #refused = 0;
 
-  /** `max` is the most of one instance; 0: any number. */
+  /** `max` is the stream limit per caller and address, or 0 for no limit. */
   constructor(max: number) {
     this.#max = max;
   }
@@ -19,7 +19,9 @@ export class HeldStreams {
     return this.#refused;
   }
 
-  /** Runs `serve` as a stream of `key`, or rejects with TOO_MANY_WATCHERS. */
+  /**
+   * Runs `serve` and counts it as a stream of `key`. Rejects with TOO_MANY_WATCHERS at the limit.
+   */
   async hold<T>(key: string, serve: () => Promise<T>): Promise<T> {
     const held = this.#held.get(key) ?? 0;
     if (this.#max > 0 && held >= this.#max) {

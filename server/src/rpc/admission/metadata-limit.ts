@@ -1,14 +1,14 @@
 import { RpcError } from "../wire/status.js";
 
 /**
- * The largest list of headers that peers are told to send, in bytes as HTTP/2 counts them: 32
- * for each beside its name and value. It has room for metadata at its bound in as many headers
- * as Node takes, 128, so that what is above the bound is mostly answered with a status. A
- * client that keeps to the list says so itself, at once.
+ * The HTTP/2 header list size that is advertised to peers, in bytes. HTTP/2 adds 32 bytes per
+ * header to its name and value. This size fits the maximum metadata spread over Node's maximum of
+ * 128 headers, so most calls that exceed the metadata limit still receive a gRPC status. A client
+ * that honours the setting fails a larger call locally.
  */
 export const HEADER_LIST_BYTES_MAX = 16 * 1024;
 
-/** Refuses calls whose metadata is larger than a caller needs: it is a flood (S-40). */
+/** Rejects calls with oversized metadata, which could be used to exhaust memory (S-40). */
 export class MetadataLimit {
   readonly #bytesMax: number;
   #refused = 0;
@@ -22,7 +22,7 @@ export class MetadataLimit {
     return this.#refused;
   }
 
-  /** Throws OVERLOADED where there is more. `headers` are names and values in turn. */
+  /** Throws OVERLOADED if the headers are too large. `headers` alternates names and values. */
   check(headers: readonly string[]): void {
     let bytes = 0;
     for (const text of headers) bytes += text.length;

@@ -11,36 +11,34 @@ import type { SheddingClass } from "./shedding-order.js";
  * The admission rules of every RPC method: roles and tenant scope (authorization.ts), shedding
  * class (shedding-order.ts) and weight (weights.ts).
  *
- * The table's type is made from the generated services, so a method that is added
- * to the contract does not compile until it has a row here, and a row that says
- * how to find the tenant only compiles where the request has such a field. A method
- * that has no row all the same is refused (S-27).
+ * The table's type is derived from the generated services. A new method does not compile until it
+ * has a row here, and a row compiles only if the request has the field that its tenant scope needs.
+ * At run time, a method without a row is rejected (S-27).
  *
- * `tenants` says how a call is kept to the caller's own tenants (S-28):
+ * `tenants` defines how a call is restricted to the caller's tenants (S-28):
  *
- * - `field`: the request names one tenant, and it must be the caller's. With `any_tenant` in
- *   its place, that is a `filter`.
- * - `filter`: the request names several, all of them the caller's; none means all
- *   that the caller has.
- * - `optional`: as `field`, but an empty one means every tenant, so only a caller
- *   of every tenant may leave it empty.
- * - `items`: each item names its own. One that is not the caller's fails alone, in
- *   the handler, as every item of a batch does.
- * - `record`: the request names a session or a token. The store compares the
- *   record's tenant with the caller's, and with the one that the request names if it
- *   does. Another tenant's session is not found: whoever may not see it is not told
- *   that it exists.
- * - `deployment`: it is about all tenants, so only a caller of every tenant may.
+ * - `field`: the request names one tenant, which the caller must have access to. If the request
+ *   uses `any_tenant` instead, it is treated as `filter`.
+ * - `filter`: the request lists tenants, and the caller must have access to all of them. An empty
+ *   list means all of the caller's tenants.
+ * - `optional`: like `field`, but an empty value means all tenants, so only a caller with access to
+ *   all tenants may leave it empty.
+ * - `items`: each item names its own tenant. The handler fails an item with a forbidden tenant
+ *   without affecting the other items.
+ * - `record`: the request names a session or a token. The store checks the session's tenant against
+ *   the caller's tenants and against the tenant in the request, if any. Another tenant's session is
+ *   reported as not found, so that its existence is not revealed.
+ * - `deployment`: the call affects all tenants, so the caller must have access to all of them.
  */
 
-/** The ways in which a call is kept to the caller's own tenants. */
+/** How a call is restricted to the caller's tenants. */
 export type TenantScope = "field" | "filter" | "optional" | "items" | "record" | "deployment";
 
-/** The weight of each item of a request, or of each entry of the page that it asks for. */
+/** A weight that is proportional to the request's number of items or its page size. */
 interface PerItem<Field> {
   readonly of: Field;
   readonly each: number;
-  /** The number where the request gives none. @default PAGE_SIZE_DEFAULT */
+  /** The count to assume if the request gives none. @default PAGE_SIZE_DEFAULT */
   readonly otherwise?: number;
 }
 
@@ -60,7 +58,7 @@ type Services = typeof SessionServiceService &
   typeof RevocationServiceService &
   typeof AdminServiceService;
 
-/** A method of the contract, as generated code calls it. */
+/** The name of an RPC method in the generated code. */
 export type MethodName = keyof Services;
 
 /** The request of a method, decoded. */
@@ -68,7 +66,7 @@ type RequestOf<Method extends MethodName> = Required<
   ReturnType<Services[Method]["requestDeserialize"]>
 >;
 
-/** The methods that name sessions by an id or a token; a tenant beside it is a precondition. */
+/** The methods that identify a session by id or token. Their tenant field is a precondition. */
 type OfSessions =
   | "getSession"
   | "updateSession"
@@ -77,7 +75,7 @@ type OfSessions =
   | "recoverSession"
   | "touchSessions";
 
-/** The scopes that a request of this shape can have. */
+/** The tenant scopes that a request type supports, based on its fields. */
 type ScopeOf<Request> = Request extends { readonly tenantId: string }
   ? "field" | "optional"
   : Request extends { readonly tenantIds: readonly string[] }
@@ -111,7 +109,7 @@ export const RPC_METHODS: MethodTable = {
     shed: "touch",
     weight: { of: "items", each: 0.25 },
   },
-  // They stay in this process; the audit trail takes a bounded number of them.
+  // Reports are only queued in this process, and the audit trail takes a bounded number of them.
   reportRefusals: {
     roles: ["validator"],
     tenants: "field",
@@ -153,20 +151,20 @@ export const RPC_METHODS: MethodTable = {
   },
   watchRevocations: { roles: ["validator", "admin"], tenants: "filter" },
   syncRevocations: { roles: ["validator"], tenants: "filter", shed: "sync", weight: 1 },
-  // Each day is read in 16 partitions, one after the other.
+  // The statistics of each day are read from 16 partitions in sequence.
   getStats: {
     roles: OBSERVERS,
     tenants: "optional",
     shed: "sync",
     weight: { of: "days", each: 4, otherwise: 0 },
   },
-  // Steps of 25 sessions that follow each other.
+  // Runs sequential steps of 25 sessions each.
   reapSessions: { roles: ["admin"], tenants: "deployment", shed: "list", weight: 128 },
-  // Up to 4,000 entries are looked at for a page, in pieces that follow each other.
+  // One page scans up to 4,000 entries in sequential reads.
   listAuditEvents: { roles: OBSERVERS, tenants: "optional", shed: "list", weight: 128 },
-  // Up to 10,000 instances are sorted for a page.
+  // One page sorts up to 10,000 clients.
   listWatchers: { roles: OBSERVERS, tenants: "deployment", shed: "list", weight: 16 },
-  // Up to 1,024 sessions are read for a page, in steps that follow each other.
+  // One page reads up to 1,024 sessions in sequential steps.
   findSessions: { roles: OBSERVERS, tenants: "optional", shed: "list", weight: 128 },
   batchRevokeSessions: {
     roles: ["admin"],
@@ -174,7 +172,7 @@ export const RPC_METHODS: MethodTable = {
     shed: "revoke",
     weight: { of: "sessionIds", each: 1 },
   },
-  // Some 32 sessions are read and written for a page, one after the other.
+  // One page reads and rewrites about 32 sessions, one at a time.
   reencryptSessions: { roles: ["admin"], tenants: "deployment", shed: "list", weight: 64 },
   revokeAllSessions: { roles: ["admin"], tenants: "deployment", shed: "revoke", weight: 16 },
   setIncidentMode: { roles: ["admin"], tenants: "deployment", shed: "revoke", weight: 16 },

@@ -10,63 +10,60 @@ import {
 } from "./shedding-order.js";
 
 /*
- * Decides which calls are worked on when there is too much work, and counts those that
- * are.
+ * Sheds calls under overload and counts the calls in flight.
  *
- * The load is one number, the largest of four shares of what the replica can take: the calls
- * in flight, their weight, the delay of the event loop, and the wait for the store. What the
- * store has to do for this replica is bounded with the weight in flight, because a call that
- * it owes an answer for too long lets no other one be sent to it. Nothing waits in a queue of
- * ours. A call is worked on or it is refused at once, with the time after which to try again,
- * and a refusal costs microseconds.
+ * The load is the highest of four ratios, each relative to its limit: calls in flight, their total
+ * weight, event loop delay and store latency. The weight limit also bounds the work queued in the
+ * store, which matters because one overdue store reply blocks all further store calls. Calls are
+ * never queued here. Each is either processed or rejected at once with a retry delay, and a
+ * rejection costs microseconds.
  *
- * As load rises, classes of calls are refused one after the other, as the table
- * in shedding-order.ts says; as it falls they come back in the reverse order.
- * Only the number of calls ever refuses a revocation or a Sync: they are not what is heavy,
- * and they are what an attacker would like to see refused.
+ * As the load rises, classes of calls are shed in the order given in shedding-order.ts, and as it
+ * falls they return in reverse order. Revocations and Syncs are shed only because of the number of
+ * calls, never because of the other three ratios. They are cheap, and an attacker would benefit
+ * from having them rejected.
  *
- * A caller whose calls in flight weigh more than its share is refused on its own account,
- * so that one that floods does not bring the load to where others are shed. For
- * Syncs and for revocations its share is larger, but it has one: without it a flood
- * of Syncs would have every other caller shed.
+ * A caller whose calls in flight exceed its own weight limit is rejected individually, so that its
+ * flood does not cause other callers to be shed. That limit is higher for Syncs and revocations,
+ * but it still applies, because a flood of Syncs could otherwise shed every other caller.
  */
 
-/** The limits that decide about admission, with the defaults and bounds of the configuration. */
+/** The load limits. The configuration defines their defaults and ranges. */
 export interface OverloadLimits {
-  /** The calls that may be worked on at once, and the weight of all of them. */
+  /** The limit on both the number of calls in flight and their total weight. */
   readonly callsInFlightMax: number;
-  /** The weight of the calls of one caller that may be worked on at once. 0: any. */
+  /** The limit on the total weight of one caller's calls in flight, or 0 for no limit. */
   readonly callsPerCallerMax: number;
-  /** The time by which the event loop may be late, in ms. 0: by any time. */
+  /** The maximum event loop delay in ms, or 0 for no limit. */
   readonly eventLoopDelayMaxMs: number;
-  /** The time that the store may take to answer, in ms. */
+  /** The maximum response time of the store, in ms. */
   readonly storeWaitMaxMs: number;
 }
 
-/** The sources of load beside the calls in flight. */
+/** The load signals other than the calls in flight. */
 interface LoadSources {
-  /** Tells by how much the event loop is late, in ms. */
+  /** Returns the event loop delay, in ms. */
   readonly delayMs: () => number;
-  /** Tells the time that every answer of the store takes at least, in ms. */
+  /** Returns the store's lowest recent response time, in ms. */
   readonly storeWaitMs: () => number;
 }
 
 /** The number of calls that were refused. */
 interface SheddingCounters {
-  /** Calls refused because there was too much work, by method. */
+  /** Calls rejected because of overload, by method. */
   readonly shed: Map<string, number>;
   /** Calls refused because their caller had too many in flight. */
   callerBusy: number;
 }
 
-// Later than the next sample of the event loop; spread, so that the refused do not come back as
-// they went.
+// The retry delay is longer than the event loop's sampling interval. It is randomized so that
+// rejected clients do not all retry at once.
 const RETRY_MS = { min: 250, max: 750 };
 
-// Classes may be shed for what calls cost up to here, which is short of Syncs.
+// Caps the load from weight and delays just below the threshold at which Syncs are shed.
 const COST_SHARE_MAX = 0.94;
 
-/** Decides which calls are worked on, and counts those that are. */
+/** Admits or sheds unary calls according to the load, and counts the calls in flight. */
 export class Overload {
   readonly counters: SheddingCounters = {
     shed: new Map(Object.keys(SHEDDING_CLASS_OF).map((path) => [path.slice(1), 0])),
@@ -74,12 +71,12 @@ export class Overload {
   };
   readonly #limits: OverloadLimits;
   readonly #sources: LoadSources;
-  /** The weight in flight of each caller that has any. */
+  /** The total weight in flight per caller. Idle callers have no entry. */
   readonly #callers = new Map<string, number>();
   #inFlight = 0;
   #weight = 0;
   #onIdle: (() => void)[] = [];
-  /** The number of classes that are shed, in the order of the table. */
+  /** How many of the leading `SHEDDING_CLASSES` are currently shed. */
   #level = 0;
 
   constructor(limits: OverloadLimits, sources: LoadSources) {
@@ -87,21 +84,21 @@ export class Overload {
     this.#sources = sources;
   }
 
-  /** The number of unary calls that are worked on now. */
+  /** The number of unary calls in flight. */
   get inFlight(): number {
     return this.#inFlight;
   }
 
   /**
-   * The classes that are refused now.
+   * The classes that are currently shed.
    *
-   * @internal A test sees by it that no class stays refused at rest.
+   * @internal Tests use it to check that shedding stops when the load ends.
    */
   get shedding(): readonly SheddingClass[] {
     return SHEDDING_CLASSES.slice(0, this.#level);
   }
 
-  /** The shares of which the largest is the load, each by its name in the metrics. */
+  /** The four load ratios, keyed by their metric label. The highest one is the load. */
   get shares(): ReadonlyMap<string, number> {
     const { callsInFlightMax } = this.#limits;
     return new Map([
@@ -113,8 +110,8 @@ export class Overload {
   }
 
   /**
-   * Lets a call in, or throws OVERLOADED or RATE_LIMITED. Every call that is let in has
-   * to `leave`, with the same weight.
+   * Admits a call, or throws OVERLOADED or RATE_LIMITED. Every admitted call must later call
+   * `leave` with the same weight.
    */
   enter(path: string, caller: string, weight: number): void {
     this.requireCapacity(path, caller);
@@ -126,10 +123,10 @@ export class Overload {
     }
   }
 
-  /** Throws OVERLOADED or RATE_LIMITED where a call would not be let in now. */
+  /** Throws OVERLOADED or RATE_LIMITED if there is currently no capacity for the call. */
   requireCapacity(path: string, caller: string): void {
     this.update();
-    // A method that nobody put into the table is not worth more than a list.
+    // A method that is missing from the table gets the lowest priority.
     const sheddingClass = SHEDDING_CLASS_OF[path] ?? "list";
     if (this.#level > 0 && SHEDDING_CLASSES.indexOf(sheddingClass) < this.#level) {
       countOne(this.counters.shed, path.slice(1));
@@ -146,8 +143,7 @@ export class Overload {
   }
 
   /**
-   * Counts a call that is worked on no more. Its answer goes out in the same turn of the
-   * event loop.
+   * Stops counting a call as in flight. Its response is sent in the same turn of the event loop.
    */
   leave(caller: string, weight: number): void {
     this.#inFlight -= 1;
@@ -159,7 +155,7 @@ export class Overload {
     this.update();
   }
 
-  /** Looks at the load again. Called at every call, and while none come by a timer. */
+  /** Recomputes which classes are shed. It runs on every call and also on a timer. */
   update(): void {
     const load = this.#load();
     while (load >= (SHEDDING_SHARES[this.#level]?.from ?? Infinity)) this.#level += 1;
@@ -167,7 +163,7 @@ export class Overload {
       this.#level -= 1;
   }
 
-  /** Resolves when no call is being worked on. */
+  /** Resolves when no call is in flight. */
   async idle(): Promise<void> {
     if (this.#inFlight > 0) {
       await new Promise<void>((resolve) => {
@@ -182,7 +178,7 @@ export class Overload {
     for (const resolve of waiting) resolve();
   }
 
-  /** The share of what the replica can take that is taken. */
+  /** Returns the fraction of this authority instance's capacity that is in use. */
   #load(): number {
     const { callsInFlightMax } = this.#limits;
     const cost = Math.max(this.#weight / callsInFlightMax, this.#delayShare(), this.#storeShare());
@@ -204,7 +200,7 @@ export class Overload {
       return;
     }
     const bound = callsPerCallerMax * CALLER_SHARES[sheddingClass];
-    // Looked at before the call is added: the heaviest one is let in where there is no other.
+    // Checked before the call's weight is added, so that even the heaviest call can run alone.
     if ((this.#callers.get(caller) ?? 0) >= bound) {
       this.counters.callerBusy += 1;
       throw new RpcError(
@@ -219,7 +215,9 @@ export class Overload {
     }
   }
 
-  /** The weight of a call for its caller: no single one takes the room of a Sync or a revocation. */
+  /**
+   * Caps a call's weight, so that it cannot use the capacity reserved for Syncs and revocations.
+   */
   #weightForCaller(weight: number): number {
     return Math.min(weight, this.#limits.callsPerCallerMax);
   }

@@ -7,46 +7,44 @@ import { RpcError } from "../wire/status.js";
 import { isAddress } from "./caller-key.js";
 
 /*
- * Limits the rate at which callers create and change sessions, and ask for sessions that are
- * not there (S-39). Revoking has no rate where there is something to revoke: who floods must not
- * keep others from ending sessions.
+ * Limits how fast callers may create sessions, change sessions and present unknown tokens (S-39). A
+ * revocation that matches a session is never rate limited, so that a flood cannot prevent logouts.
  *
- * The rates are counted in this process alone: replicas share nothing but the store, and a
- * limit that costs the store a write is a way to flood it. A deployment of n replicas
- * admits n times as much.
+ * Each process counts on its own, because authority instances share only the store, and a counter
+ * in the store would itself be a way to flood it. A deployment of n instances therefore admits n
+ * times the limit.
  *
- * Configured callers are few. Tenants, subjects, session ids and addresses are as
- * many as whoever floods likes. So these are not kept but hashed into a fixed number
- * of slots, and memory stays flat however many there are. Two in one slot share a
- * limit; which do is decided by a secret of the process, so that nobody can aim at
- * another.
+ * There are few configured callers, but an attacker can invent any number of tenants, subjects,
+ * session ids and addresses. These are hashed into a fixed number of slots, which keeps memory
+ * constant. Keys in the same slot share a limit. The hash uses a per-process secret, so an attacker
+ * cannot target another key's slot.
  *
- * The narrowest limit is asked first, and what it refuses is not counted by the
- * wider ones. Otherwise one subject, refused ten thousand times, would use up what
- * its tenant may create, and one tenant what a caller may that serves many.
+ * The narrowest limit is checked first, and a call that it rejects does not count towards the wider
+ * limits. Otherwise one subject's rejected attempts could use up its tenant's quota, and one
+ * tenant's could use up the quota of a caller that serves many tenants.
  *
- * An update, a rotation or a recovery counts once it was made. Anybody with a browser can have a service
- * ask for a rotation by sending it garbage, and must not use up what its users need.
+ * An update, rotation or recovery counts only after it has succeeded. Anyone with a browser can
+ * make a service attempt a rotation with a garbage token, and that must not use up the quota of
+ * real users.
  *
- * A miss takes the place of the answer it was counted for and of no other: right
- * tokens are answered whoever else asks for wrong ones. A limit that refused the
- * next call instead would let anybody with a browser lock the users of a site
- * out, by sending it garbage, and one user, by sending garbage with his id.
+ * A miss limit replaces only NOT_FOUND responses with an error, so valid tokens are always served.
+ * If it rejected the next call instead, anyone could lock out a site's users by sending garbage
+ * tokens, or lock out one user by sending garbage with that user's session id.
  *
- * A revocation of a subject without sessions, or of a session without a record, ends nothing and is
- * an event all the same. There are as many of them as whoever floods can invent, and their events
- * would push all others out of the log.
+ * Revoking a subject without sessions, or an unknown session, ends nothing but still appends an
+ * event. These revocations are limited, because an attacker could invent enough of them to push all
+ * other events out of the log.
  */
 
-/** The limits that are rates, each for one window. 0: no limit. */
+/** The rate limits, as counts per window. A limit of 0 is disabled. */
 export interface RateLimitSettings {
   readonly createsPerCallerMax: number;
-  /** The creations for one tenant by one caller. */
+  /** The limit on sessions that one caller creates for one tenant. */
   readonly createsPerTenantMax: number;
   readonly createsPerSubjectMax: number;
-  /** The updates, rotations and recoveries. */
+  /** The limit on one caller's updates, rotations and recoveries. */
   readonly changesPerCallerMax: number;
-  /** The same for one tenant by one caller. */
+  /** The limit on one caller's updates, rotations and recoveries for one tenant. */
   readonly changesPerTenantMax: number;
   readonly missesPerCallerMax: number;
   readonly missesPerSessionMax: number;
@@ -57,28 +55,28 @@ export interface RateLimitSettings {
 
 /** A creation or a login about to happen. */
 interface CreationAttempt {
-  /** The caller as `callerKey` names it. */
+  /** The caller's key, from `callerKey`. */
   readonly caller: string;
   readonly tenantId: string;
-  /** The subject; empty: anonymous, counted for the caller alone. */
+  /** Empty for an anonymous session, which is exempt from the per-subject limit. */
   readonly subject: string;
 }
 
 /** An update, a rotation or a recovery about to happen. */
 interface ChangeAttempt {
   readonly caller: string;
-  /** The tenant that the call names; empty: counted for the caller alone. */
+  /** The tenant in the request. If it is empty, only the per-caller limit applies. */
   readonly tenantId: string;
 }
 
-/** A token of the right shape to which the store's answer is NOT_FOUND. */
+/** A well-formed token for which the store returned NOT_FOUND. */
 interface Miss {
   readonly caller: string;
   readonly sessionId: string;
 }
 
-// 2^14 slots for each limit. With the default of 30 in 10 s they admit more than
-// a replica can do, so that a flood of many subjects meets the caller's limit and not its slots'.
+// Each limit has 2^14 slots. At the default of 30 per 10 s, the slots together admit more than an
+// authority instance can process, so a flood with many subjects hits the per-caller limit first.
 const SLOT_MASK = (1 << 14) - 1;
 
 type RateName = Exclude<keyof RateLimitSettings, "rateWindowMs">;
@@ -109,7 +107,7 @@ const COUNTED: Readonly<Record<RateName, string>> = {
 
 /** Counts creations, changes and misses, and refuses what is above the limits. */
 export class RateLimits {
-  /** The number of refusals of each limit, by its name in the file. */
+  /** The number of rejections per limit, keyed by the limit's name in the configuration file. */
   readonly refusals = new Map(Object.values(FILE_KEYS).map((name) => [name, 0]));
   readonly #secret = randomBytes(16).toString("base64url");
   readonly #limiters: Readonly<Record<RateName, RateLimiterMemory | undefined>>;
@@ -127,7 +125,7 @@ export class RateLimits {
     };
   }
 
-  /** Counts a creation; rejects with RATE_LIMITED where it is one too many. */
+  /** Counts a creation, and rejects with RATE_LIMITED if it exceeds a limit. */
   async admitCreate({ caller, tenantId, subject }: CreationAttempt): Promise<void> {
     if (subject !== "") {
       await this.#consume("createsPerSubjectMax", this.#slotOf(tenantId, subject));
@@ -136,7 +134,7 @@ export class RateLimits {
     await this.#consume("createsPerCallerMax", this.#keyOf(caller));
   }
 
-  /** Rejects such a change with RATE_LIMITED where the changes of the window are used up. */
+  /** Rejects with RATE_LIMITED if the quota of changes for this window is used up. */
   async admitChange({ caller, tenantId }: ChangeAttempt): Promise<void> {
     if (tenantId !== "") {
       await this.#look("changesPerTenantMax", this.#slotOf(caller, tenantId));
@@ -152,23 +150,23 @@ export class RateLimits {
     await this.#limiters.changesPerCallerMax?.penalty(this.#keyOf(caller));
   }
 
-  /** Counts a miss; rejects with RATE_LIMITED where it is one too many. */
+  /** Counts an unknown token, and rejects with RATE_LIMITED if it exceeds a limit. */
   async countMiss({ caller, sessionId }: Miss): Promise<void> {
     await this.#consume("missesPerSessionMax", this.#slotOf(sessionId));
     await this.#consume("missesPerCallerMax", this.#keyOf(caller));
   }
 
   /**
-   * Counts a revocation of a subject that has no sessions; rejects with RATE_LIMITED where it is
-   * one too many.
+   * Counts a revocation of a subject that has no sessions, and rejects with RATE_LIMITED if it
+   * exceeds the limit.
    */
   async admitEmptyRevocation(caller: string): Promise<void> {
     await this.#consume("emptyRevocationsPerCallerMax", this.#keyOf(caller));
   }
 
   /**
-   * Does the same for the events of a session without a record. They are counted apart, because
-   * anybody with a browser can make up a cookie to log out with.
+   * Counts the events caused by revoking an unknown session, and rejects with RATE_LIMITED above
+   * the limit. They have their own counter, because anyone can log out with an invented cookie.
    */
   async admitUnknownSession(caller: string, events: number): Promise<void> {
     await this.#consume("emptyRevocationsPerCallerMax", `session ${this.#keyOf(caller)}`, events);
@@ -191,7 +189,7 @@ export class RateLimits {
     }
   }
 
-  /** Refuses where a limit is reached, and counts nothing. */
+  /** Rejects if the limit has been reached, without counting the call. */
   async #look(name: RateName, key: string | number): Promise<void> {
     const used = await this.#limiters[name]?.get(key);
     if (used && used.remainingPoints <= 0) this.#refuse(name, used);

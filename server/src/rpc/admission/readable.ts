@@ -3,36 +3,36 @@ import type { ServiceDefinition } from "@grpc/grpc-js";
 import { invalidField } from "../rules/field-rules.js";
 
 /*
- * Refuses requests whose bytes are no message of their type.
+ * Rejects requests that cannot be decoded.
  *
- * grpc-js answers such a request by itself, with INTERNAL and no details, which looks like a
- * fault of ours and says nothing. So reading never fails here: bytes that cannot be read
- * become an `Unreadable`, and admission control refuses it like any other bad input.
+ * grpc-js would respond with INTERNAL and no details, which looks like a server fault. Decoding
+ * therefore never throws here. Undecodable bytes become an `Unreadable`, which admission control
+ * rejects like any other invalid input.
  *
- * This is also the only place that sees how large a request was, which counts for its weight.
+ * This is also the only code that sees a request's size, which contributes to its weight.
  */
 
-/** The size from which one is remembered, in bytes. */
+/** The size of a request is recorded only if it is at least this many bytes. */
 const LARGE_BYTES = 4096;
 
 const sizes = new WeakMap<object, number>();
 
-/** Returns the bytes that a request had on the wire, unpacked; 0 where it had fewer than 4 KiB. */
+/** Returns a request's uncompressed size in bytes, or 0 if it was smaller than 4 KiB. */
 export function sizeOf(request: object): number {
   return sizes.get(request) ?? 0;
 }
 
-/** Stands for a request that could not be read. */
+/** A placeholder for a request that could not be decoded. */
 export class Unreadable {
   /**
-   * A mark that keeps the type apart from every other.
+   * Makes this type structurally distinct from all others.
    *
-   * @public Read by the compiler alone.
+   * @public Only the compiler reads it.
    */
   readonly isUnreadable = true;
 }
 
-/** Makes a service whose requests are always read, if only as `Unreadable`. */
+/** Wraps a service definition so that an undecodable request becomes an `Unreadable`. */
 export function readable(service: ServiceDefinition): ServiceDefinition {
   return Object.fromEntries(
     Object.entries(service).map(([name, method]) => [

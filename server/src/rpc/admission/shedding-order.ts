@@ -1,15 +1,12 @@
 /*
- * Lists the calls that are refused when there is more work than the replica can do, and
- * their order. Calls that only show something go first. Calls that end a session go last,
- * and only where nothing fits any more.
+ * Defines the order in which calls are shed under overload. Read-only lookups are shed first.
+ * Revocations are shed last, and only at full capacity.
  *
- * Two rows of methods.ts need a reason.
- * A Sync is shed after the validations, because it renews the lease
- * of an SDK: without it every validation of that SDK would come here, and overload would
- * make more of itself. It is not shed last, because anybody who may validate may send as
- * many Syncs as he likes, and a revocation has to get through. A rotation waits with the
- * validations: a login that is refused leaves a fixed token alive no longer than one that
- * was never sent.
+ * Two assignments in methods.ts need explanation. Syncs are shed after validations because a Sync
+ * renews an SDK's lease. Without a lease, the SDK sends every validation to the authority, which
+ * worsens the overload. Syncs are still shed before revocations, because any validator can send
+ * unlimited Syncs and revocations must get through. Rotations are shed together with validations,
+ * because a rejected login leaves a fixated token valid no longer than a login that was never sent.
  */
 
 /** The classes of calls, in the order they are shed. */
@@ -19,10 +16,9 @@ export const SHEDDING_CLASSES = ["list", "create", "touch", "validate", "sync", 
 export type SheddingClass = (typeof SHEDDING_CLASSES)[number];
 
 /**
- * The share of the load that the replica can take from which a class is shed, and
- * below which it is served again. The two differ, so that a load right at a
- * threshold does not switch it with every call. Revoking is refused only where
- * nothing fits, and not one call longer.
+ * For each class, the load at which shedding starts (`from`) and below which it stops (`until`).
+ * The gap prevents flapping when the load is near a threshold. Revocations have no gap, so they are
+ * served again as soon as one call fits.
  */
 export const SHEDDING_SHARES: readonly { readonly from: number; readonly until: number }[] = [
   { from: 0.5, until: 0.4 },
@@ -34,10 +30,10 @@ export const SHEDDING_SHARES: readonly { readonly from: number; readonly until: 
 ];
 
 /**
- * The multiple of `calls_per_caller_max` that one caller may have in flight, counting all
- * its calls, where the next is of a class. So a caller that floods with one kind of
- * call still has room for its Syncs, and for its revocations above that; and with
- * the defaults no caller alone brings the load to where others' validations are shed.
+ * For each class, the multiple of `calls_per_caller_max` at which a caller's next call is rejected,
+ * counting all of its calls in flight. A caller that floods with other calls thus still has
+ * capacity for Syncs, and more for revocations. With the defaults, no single caller can raise the
+ * load enough to shed the validations of others.
  */
 export const CALLER_SHARES: Readonly<Record<SheddingClass, number>> = {
   list: 1,

@@ -1,18 +1,17 @@
 /**
- * Ends streams when what was granted to them is no longer so.
+ * Ends open streams when their caller's permissions change.
  *
- * A call is asked about once, when it begins, and a unary one is over before its
- * caller's rights could change. A stream goes on for half an hour: with the rights it
- * began with, a caller that was taken out of the configuration would go on reading,
- * and one that was given another tenant would be told that it knows a stretch of the
- * log of which that tenant's events were left out.
+ * A call is authorized once, when it starts. That is enough for a short unary call, but a stream
+ * lasts half an hour. Without a recheck, a caller that was removed from the configuration would
+ * keep receiving events. A caller that gained a tenant would be told that it is up to date although
+ * that tenant's events had been filtered out.
  */
 export class StreamGrants {
   readonly #open = new Set<() => void>();
 
   /**
-   * Serves a stream as long as `confirm` does not throw. It is asked at each
-   * `recheck`, and what it throws is what this rejects with.
+   * Runs `serve`, and calls `confirm` on every `recheck`. If `confirm` throws, the returned promise
+   * rejects with that error.
    */
   async hold<T>(confirm: () => void, serve: () => Promise<T>): Promise<T> {
     let check: () => void = confirm;
@@ -33,7 +32,7 @@ export class StreamGrants {
     }
   }
 
-  /** Asks about every open stream again. */
+  /** Authorizes every open stream again. */
   recheck(): void {
     for (const check of [...this.#open]) check();
   }

@@ -2,31 +2,31 @@ import { methodAt } from "./methods.js";
 import { sizeOf } from "./readable.js";
 
 /*
- * Computes the weight of each call: what it makes Redis, this process and the socket do, where
- * one validation is 1. Limits of calls count weight, so that a batch of 256 tokens takes the
- * room of 256 validations.
+ * Computes the weight of each call: its cost to Redis, this process and the socket, relative to one
+ * validation. The in-flight limits count weight, so a batch of 256 tokens takes the capacity of 256
+ * validations.
  *
- * The fractions in methods.ts follow script times in Redis, which `npm run bench:scripts`
- * prints: an item of a batch, a use and an entry of a page take a third to a half of the time
- * of a single validation. An item weighs 1 all the same, because its answer carries the whole
- * session, and so does half an entry of a page: most pages are asked for larger than they are.
+ * The fractions in methods.ts are based on the Redis script times from `npm run bench:scripts`. A
+ * batch item, a touch and a page entry each take a third to a half of the time of a single
+ * validation. A batch item still weighs 1, because its response carries the whole session. A page
+ * entry weighs 0.5, because most pages are shorter than the requested size.
  *
- * A call weighs at least a share of its bytes, whatever it asks for.
+ * A large request also has a minimum weight that is proportional to its size.
  */
 
-/** The sessions on a page of no given size: enough for any default policy, many times over. */
+/** The default page size, which is several times the session limit of any default policy. */
 export const PAGE_SIZE_DEFAULT = 50;
 
-/** The bytes of a request that weigh as much as a validation. */
+/** The request size in bytes that has the same weight as one validation. */
 const BYTES_OF_ONE = 4096;
 
-/** The weight of the heaviest valid call, a full batch. What claims more is refused by its rules. */
+/** The weight of a full batch, the heaviest valid call. Larger requests fail validation. */
 const WEIGHT_MAX = 256;
 
-/** The weight of a history: each of up to 10 versions is a whole session to decrypt and decode. */
+/** The weight of reading attribute history: up to 10 versions to decrypt and decode. */
 const HISTORY_WEIGHT = 10;
 
-/** Weighs a call by its path on the wire and its request: a whole number, 1 to 256. */
+/** Returns a call's weight, an integer from 1 to 256, given its gRPC path and its request. */
 export function weigh(path: string, request: unknown): number {
   const row = methodAt(path)?.weight ?? 1;
   if (typeof request !== "object" || request === null) {
@@ -38,7 +38,7 @@ export function weigh(path: string, request: unknown): number {
   return Math.min(Math.max(1, heavier), WEIGHT_MAX);
 }
 
-/** Weighs what is read only where a request asks for it. */
+/** Returns the weight of the optional extra reads that a request asks for. */
 function readsOf(request: object): number {
   const isRestoring = (Reflect.get(request, "restoreVersion") ?? 0n) !== 0n;
   if (isRestoring || Reflect.get(request, "includeHistory") === true) return HISTORY_WEIGHT;
@@ -46,7 +46,7 @@ function readsOf(request: object): number {
   return Reflect.get(request, "anyTenant") === undefined ? 0 : 1;
 }
 
-/** Counts the items of a list, or the entries of a page of that size. */
+/** Returns the length of a list or a requested page size, or `otherwise` if there is neither. */
 function countOf(value: unknown, otherwise = PAGE_SIZE_DEFAULT): number {
   if (Array.isArray(value)) {
     return value.length;

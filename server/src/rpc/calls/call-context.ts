@@ -7,25 +7,28 @@ import type { AdmissionControl } from "../admission/admission-control.js";
 import { callerKey } from "../admission/caller-key.js";
 import { NotStartedError } from "../wire/status.js";
 
-/** One unary call, as the work on it sees it. */
+/** The context that the handler of a unary call receives. */
 export interface CallContext {
-  /** The caller. It may call this method, for the tenants that the request names. */
+  /** The caller, which is authorized for this method and for the tenants in the request. */
   readonly caller: Caller;
-  /** The name that the caller's calls are counted under. */
+  /** The key under which limits count this caller's calls. */
   readonly callerKey: string;
   /** The method and the caller's name, for the audit trail. */
   readonly origin: AuditOrigin;
-  /** True while somebody waits for the answer. */
+  /** True until the client cancels the call or its deadline passes. */
   isAwaited(): boolean;
-  /** Tells how long its caller waits, in ms; Infinity: without an end. */
+  /** Returns the time until the call's deadline in ms, or Infinity if it has none. */
   leftMs(): number;
-  /** Gives its place among the calls in flight to others: what is left to do is to wait. */
+  /** Stops counting the call as in flight. Use it when the rest of the call only waits. */
   leave(): void;
-  /** Throws `NotStartedError` where nobody waits any more. Only before the first effect. */
+  /**
+   * Throws `NotStartedError` if the call was cancelled or its deadline has passed. Use it only
+   * before the first write, because that error tells the client that nothing was applied.
+   */
   check(): void;
 }
 
-/** The context of a call of grpc-js. */
+/** Implements `CallContext` for a grpc-js call. */
 export class UnaryContext<Request, Response> implements CallContext {
   readonly caller: Caller;
   readonly callerKey: string;
@@ -44,7 +47,7 @@ export class UnaryContext<Request, Response> implements CallContext {
     return { method: this.#call.getPath().slice(1), caller: this.caller.name };
   }
 
-  /** Takes a place among the calls in flight, or throws where there is none. */
+  /** Counts the call as in flight, or throws if there is no capacity for it. */
   enter(admission: AdmissionControl): void {
     const weight = admission.enter(this.#call.getPath(), this.#call.request, this.callerKey);
     this.#inside = { admission, weight };

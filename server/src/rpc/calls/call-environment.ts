@@ -6,21 +6,24 @@ import type { StreamGrants } from "../admission/stream-grants.js";
 import type { CallMeter } from "./call-meter.js";
 import type { CallTracer } from "./call-tracer.js";
 
-/** The parts that every call of every service shares. */
+/** The dependencies that all calls of all services share. */
 export interface CallEnvironment {
-  /** The clock that grpc-js counts deadlines by, so the system's. */
+  /** Must be the system clock, because grpc-js computes deadlines with it. */
   readonly clock: Clock;
   readonly log: Log;
   /** Decides which calls reach their handlers. */
   readonly admission: AdmissionControl;
-  /** Ends streams whose callers may no longer have them. */
+  /** Ends open streams when their caller's permissions change. */
   readonly grants: StreamGrants;
-  /** Records the calls that were refused because of who called. */
+  /** Audits calls that failed authentication or authorization. */
   readonly denied: DeniedCalls;
-  /** Records what caches refused: in room of its own, so that neither hides the other. */
+  /**
+   * Audits the binding mismatches that SDKs report. It has a separate queue from `denied`, so that
+   * a flood of one kind cannot crowd out the other.
+   */
   readonly reported: DeniedCalls;
   /** Counts finished calls. */
   readonly meter: CallMeter;
-  /** Traces unary calls; undefined: no traces are exported. */
+  /** Traces unary calls. Undefined if traces are not exported. */
   readonly tracer?: CallTracer | undefined;
 }

@@ -3,9 +3,9 @@ import { status as GrpcCode } from "@grpc/grpc-js";
 import type { Clock } from "../../base/clock.js";
 import type { RpcError } from "../wire/status.js";
 
-/** Counts finished calls. On the hot path: it has to be fast and may not throw. */
+/** Records metrics for finished calls. It is on the hot path, so it must be fast and not throw. */
 export interface CallMeter {
-  /** A call has its answer, or its error. */
+  /** Records a call that ended with a response or an error. */
   finished(call: {
     readonly method: string;
     readonly durationMs: number;
@@ -14,16 +14,15 @@ export interface CallMeter {
   }): void;
 }
 
-/** A call that has begun, as far as it is measured. */
+/** The members of a grpc-js call that metrics need. */
 interface StartedCall {
   getPath(): string;
   readonly cancelled: boolean;
 }
 
 /**
- * Starts to measure a call, and returns the function that is told once how it ended. A
- * call that nobody waits for any more counts as cancelled, whatever came of it: that is
- * what its caller saw.
+ * Starts timing a call and returns a function to call once when it ends. A cancelled call is
+ * recorded as CANCELLED whatever the handler returned, because that is what the client saw.
  */
 export function measureCall(
   { meter, clock }: { readonly meter: CallMeter; readonly clock: Clock },

@@ -4,11 +4,11 @@ import type { WatchSink } from "../../watch/stream/watch-sink.js";
 import { isObject, type Transport, transportOf } from "../wire/http2-stream.js";
 
 /**
- * Writes to a stream of grpc-js, one message at a time.
+ * Writes to a grpc-js stream, one message at a time.
  *
- * The callback of a write is the only sign that the client reads, and after a cancel it
- * never comes. Each write is therefore settled by whichever comes first: the callback,
- * the end of the call, or `release`.
+ * The write callback is the only sign that the client is reading, and grpc-js never calls it after
+ * a cancellation. Each write therefore settles on whichever comes first: the callback, the end of
+ * the call, or `release`.
  */
 export class CallSink<Request, Response> implements WatchSink {
   readonly #call: ServerWritableStream<Request, Response | Buffer>;
@@ -44,7 +44,7 @@ export class CallSink<Request, Response> implements WatchSink {
     });
   }
 
-  /** Settles the write that is under way as not written, and takes no more. */
+  /** Resolves the pending write with false and makes all later writes return false. */
   release(): void {
     this.#isOver = true;
     this.#settle?.(false);

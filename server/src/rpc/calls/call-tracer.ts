@@ -16,16 +16,16 @@ import { type CallTrace, type TracedScript, withTraces } from "../../tracing/act
 import type { RpcError } from "../wire/status.js";
 
 /*
- * Makes the spans of unary calls and of their scripts, by the conventions of OpenTelemetry for RPC
- * and for databases. Every attribute is written here, and each is a number or from a closed set.
- * Of a caller's metadata only `traceparent` is read: `tracestate` and `baggage` are free text, which
- * would be passed on to the collector (S-59).
+ * Creates spans for unary calls and their Redis scripts, following the OpenTelemetry conventions
+ * for RPC and databases. All span attributes are set here, and each is a number or comes from a
+ * fixed set. Only `traceparent` is read from the request metadata, because `tracestate` and
+ * `baggage` are free text that would be forwarded to the collector (S-59).
  */
 
-/** The most spans of scripts in one call. A call that asks each of the 16 partitions twice fits. */
+/** The maximum number of script spans per call: enough for two scripts in each of 16 partitions. */
 const SCRIPT_SPANS_MAX = 32;
 
-/** The codes that the conventions count as errors of a server. The others are the caller's. */
+/** The status codes that the conventions treat as server errors. All others are client errors. */
 const SERVER_ERRORS: ReadonlySet<GrpcCode> = new Set([
   GrpcCode.UNKNOWN,
   GrpcCode.DEADLINE_EXCEEDED,
@@ -35,18 +35,18 @@ const SERVER_ERRORS: ReadonlySet<GrpcCode> = new Set([
   GrpcCode.DATA_LOSS,
 ]);
 
-/** A call, as far as it is traced. */
+/** The members of a grpc-js call that tracing needs. */
 interface TracedCall {
   getPath(): string;
   readonly metadata: Metadata;
   readonly cancelled: boolean;
 }
 
-/** The parts of a tracer of calls. */
+/** The options of `CallTracer`. */
 interface CallTracerOptions {
   readonly tracer: Tracer;
   readonly clock: Clock;
-  /** The most calls that are traced in a second, whatever callers and the sampler say (S-60). */
+  /** The maximum number of calls traced per second, whatever callers or the sampler ask (S-60). */
   readonly callsMax: number;
 }
 
@@ -63,10 +63,10 @@ export class CallTracer {
     this.#options = options;
   }
 
-  /** Starts the span of a call whose caller was admitted; undefined where it is not sampled. */
+  /** Starts the span of an authorized call. Returns undefined if the call is not sampled. */
   start(call: TracedCall): CallSpan | undefined {
     const path = call.getPath();
-    // Every SDK sends one a second, for no request: they would crowd out all others.
+    // Every SDK sends a Sync each second in the background, which would crowd out all other traces.
     if (path === RevocationServiceService.syncRevocations.path) return undefined;
     if (!this.#hasCapacity()) return undefined;
     const { tracer } = this.#options;
@@ -110,7 +110,7 @@ class CallSpan implements CallTrace {
     this.#span = span;
   }
 
-  /** Runs the work of the call with its trace active. */
+  /** Runs the call's handler with its trace active. */
   run<Result>(work: () => Result): Result {
     return withTraces([this], work);
   }
@@ -152,7 +152,7 @@ function endSpan(span: Span, errorType: string | undefined): void {
   span.end();
 }
 
-/** Reads the caller's span. A header that is not well formed counts as none. */
+/** Reads the parent span from `traceparent`. A malformed header is ignored. */
 function parentOf(metadata: Metadata): Context {
   const [header] = metadata.get("traceparent");
   const parent = typeof header === "string" ? parseTraceParent(header) : null;

@@ -10,9 +10,9 @@ import { refuseReusedId, type IdempotentCall, requestRecord } from "./idempotent
 const PARTITIONS: readonly number[] = Array.from({ length: PARTITION_COUNT }, (_, index) => index);
 
 /**
- * Does something in every partition, or in those that are named, and resolves only if each of them
- * confirmed. If some did and some did not, the effect is unknown, whatever each failure said of
- * itself: a repeat settles it.
+ * Runs `work` in every partition, or in the given ones, and resolves only if all of them succeed.
+ * If only some succeed, the overall outcome is reported as unknown, even if each failure says that
+ * nothing was applied. An idempotent retry completes the operation.
  */
 export async function inEveryPartition<Result>(
   attempt: string,
@@ -40,19 +40,19 @@ export async function inEveryPartition<Result>(
   throw first;
 }
 
-/** True if a failure is an answer of its partition, and no fault of this process. */
+/** True for an expected failure of a partition, as opposed to a bug in this process. */
 function isRefusal(failure: unknown): boolean {
   return failure instanceof StoreUnavailableError || failure instanceof RpcError;
 }
 
-/** A cutoff for every partition. */
+/** A cutoff to write to every partition. */
 interface WideCutoff extends Pick<RevokeScopeCommand, "cause" | "audit"> {
-  /** The scope in each partition. */
+  /** Returns the sessions to revoke in one partition. */
   readonly scopeIn: (partition: number) => Exclude<RevocationScope, { readonly kind: "subject" }>;
   readonly call: IdempotentCall;
 }
 
-/** A cutoff that every partition has. */
+/** The result of a cutoff that was written to every partition. */
 interface CutEverywhere {
   readonly revisions: readonly Revision[];
   readonly countEstimate: number;
@@ -61,9 +61,9 @@ interface CutEverywhere {
 }
 
 /**
- * Ends many sessions by one cutoff in each partition. A repeat with the same request id does the
- * partitions that the first attempt did not reach. It leaves the others, so that logins since
- * then live on.
+ * Revokes many sessions by writing one cutoff to each partition. A retry with the same request id
+ * writes only to the partitions that the first attempt missed, so sessions created in the other
+ * partitions since then stay valid.
  */
 export async function cutEverywhere(
   store: Pick<SessionStore, "revokeScope">,
@@ -97,7 +97,7 @@ export async function cutEverywhere(
   };
 }
 
-/** Makes the refusal of one more cutoff by client. */
+/** Creates the error for a tenant that has reached its limit of per-client cutoffs. */
 export function tooManyCutoffs(limit: number): RpcError {
   return new RpcError(
     "TOO_MANY_CUTOFFS",

@@ -5,8 +5,8 @@ import type { Log } from "../../base/log.js";
 import { RpcError, toRpcError } from "../wire/status.js";
 
 /**
- * Turns an error into what the caller is told, and logs the rest. An error that nobody
- * expected is told as INTERNAL with an id under which the log has its cause.
+ * Converts an error to the status that the caller receives, and logs it. An unexpected error
+ * becomes INTERNAL with a `log_id`, which identifies the log line that has the cause.
  */
 export function explain(error: unknown, method: string, log: Log): RpcError {
   const rpcError = toRpcError(error);

@@ -6,23 +6,24 @@ import {
 } from "../../store/commands/request.js";
 import { RpcError } from "../wire/status.js";
 
-/** The values that identify a repeatable call. */
+/** The values that identify an idempotent call. */
 export interface IdempotentCall {
   readonly method: string;
-  /** The tenant or session id; the presented token's digest and the trigger if there are any. */
+  /** The tenant or session id, followed by the token digest and rotation trigger if any. */
   readonly scope: readonly string[];
   readonly requestId: string;
-  /** The values that decide the effect, each in one fixed form. */
+  /** The arguments that determine the call's effect, each in a canonical form. */
   readonly effect: readonly (string | Buffer)[];
   /**
-   * True where the effect has attributes that are stored encrypted. The request id, which is not
-   * stored, then salts its digest, or a reader of Redis could check guesses at them (S-58). Not
-   * always, because a replica from before has to come to the same digest.
+   * True if `effect` contains attributes that are stored encrypted. The digest is then salted with
+   * the request id, which is not stored, so that someone who can read Redis cannot test guesses of
+   * the attributes (S-58). Other calls are not salted, because an older authority instance must
+   * compute the same digest.
    */
   readonly isSalted?: boolean;
 }
 
-/** Makes the store's idempotency record of a call; undefined if the caller asked for none. */
+/** Builds a call's idempotency record. Returns undefined if the call has no request id. */
 export function requestRecord(call: IdempotentCall): RequestRecord | undefined {
   if (call.requestId === "") {
     return undefined;
@@ -34,7 +35,7 @@ export function requestRecord(call: IdempotentCall): RequestRecord | undefined {
   };
 }
 
-/** Hands on the result of a mutation; throws where its request id was used for something else. */
+/** Returns a mutation's result, or throws if its request id was used with different arguments. */
 export function refuseReusedId<Result extends { readonly kind: string }>(
   result: Result | RequestIdReused,
 ): Result {
@@ -53,7 +54,7 @@ function isRequestIdReused(result: { readonly kind: string }): result is Request
   return result.kind === REQUEST_ID_REUSED.kind;
 }
 
-/** Makes the refusal of a repeat whose token cannot be handed out again. */
+/** Creates the error for a retry whose original token cannot be returned again. */
 export function requestSuperseded(sessionId: string): RpcError {
   return new RpcError(
     "REQUEST_SUPERSEDED",

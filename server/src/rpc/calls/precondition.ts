@@ -3,19 +3,19 @@ import type { Added } from "@coatcheck/proto";
 import { type Caller, tenantIdsOf } from "../../callers/caller.js";
 import type { Precondition } from "../../store/commands/precondition.js";
 
-/** The part of a request that says whose session it means. */
+/** The request fields that state who must own the session. */
 interface Named extends Added<{
-  /** Empty: any tenant of the caller. */
+  /** If empty, the session may belong to any tenant that the caller can access. */
   readonly tenantId: string;
 }> {
-  /** Only with a tenant, as the rules of the request make sure. */
+  /** The request rules allow a subject only together with a tenant. */
   readonly subject?: string | undefined;
 }
 
 /**
- * Makes the precondition of a request that names a session by its id or a token: the
- * tenants that its caller may touch, narrowed to the one that it names. Undefined where
- * any session meets it.
+ * Builds the ownership check for a request that identifies a session by id or token. The session
+ * must belong to a tenant that the caller may access and, if the request names a tenant, to that
+ * one. Returns undefined if any session qualifies.
  */
 export function preconditionOf(
   caller: Caller,

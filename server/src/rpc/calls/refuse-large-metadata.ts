@@ -6,19 +6,20 @@ import { type RpcError, toRpcError, toServiceError } from "../wire/status.js";
 import type { CallMeter } from "./call-meter.js";
 
 /*
- * Refuses calls with too much metadata, whatever their method: of the contract, of health, of
- * reflection, or of no service at all. grpc-js calls a handler once a whole message is there,
- * and a caller that never ends one would keep 256 times its metadata in memory.
+ * Rejects calls with too much metadata, for every method, including health, reflection and unknown
+ * ones. This cannot wait for the handler, which grpc-js calls only after a complete message has
+ * arrived. A client that never finishes its messages could otherwise keep the metadata of 256 calls
+ * in memory per connection.
  */
 
-/** The head of a request, as far as it is looked at. */
+/** The request headers that the check needs. */
 interface RequestHead {
   readonly path: string;
-  /** Names and values in turn. */
+  /** Alternating header names and values. */
   readonly rawHeaders: readonly string[];
 }
 
-/** Makes the function that answers a call for its metadata alone, or returns false. */
+/** Returns a function that rejects a call with oversized metadata and reports whether it did. */
 export function refuseLargeMetadata(
   limit: MetadataLimit,
   meter: CallMeter,
@@ -29,7 +30,7 @@ export function refuseLargeMetadata(
       return false;
     } catch (error) {
       const rpcError = toRpcError(error);
-      // A method that there is not is a name that the caller made up.
+      // Record metrics only for known methods, because the caller controls the path.
       if (methodAt(path) !== undefined) {
         const { code, reason } = rpcError;
         meter.finished({ method: path.slice(1), durationMs: 0, code, reason });
@@ -40,7 +41,7 @@ export function refuseLargeMetadata(
   };
 }
 
-/** Answers with a status and nothing else, and takes no more of the request. */
+/** Sends a trailers-only response and discards the rest of the request. */
 function answer(stream: ServerHttp2Stream, rpcError: RpcError): void {
   const { code, details, metadata } = toServiceError(rpcError);
   stream.on("error", () => undefined);
@@ -55,7 +56,7 @@ function answer(stream: ServerHttp2Stream, rpcError: RpcError): void {
     { endStream: true },
   );
   stream.resume();
-  // Node 22 sends nothing of an answer whose stream is closed in the same turn.
+  // Node 22 drops the response if the stream is closed in the same turn of the event loop.
   setImmediate(() => {
     stream.close(constants.NGHTTP2_NO_ERROR);
   });

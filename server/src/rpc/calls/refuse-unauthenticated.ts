@@ -9,28 +9,28 @@ import { measureCall } from "./call-meter.js";
 import { resetIfStuck } from "./stuck-stream.js";
 
 /*
- * Refuses callers without a service key when their metadata has arrived, before any of
- * the message is read.
+ * Rejects callers without a valid service key as soon as their metadata arrives, before any of the
+ * message is read.
  *
- * Anybody can open a connection where clients have no certificates, and grpc-js calls a
- * handler only once a whole message is there: an unauthenticated peer that begins 256 calls and ends
- * none of them would have a connection hold 64 MiB.
+ * Without client certificates, anyone can open a connection, and grpc-js calls a handler only after
+ * a complete message has arrived. An unauthenticated peer that starts 256 calls and finishes none
+ * could make one connection hold 64 MiB.
  *
- * A known caller that sends more than it may is refused here as well: the messages of a flood
- * cost more to read than to refuse.
+ * A known caller that exceeds the load limits is also rejected here, because reading a message
+ * costs more than rejecting it.
  *
- * A call that is let through here is not admitted yet: its caller is
- * identified again, with its message (admission/admission-control.ts). Where TLS has verified a
- * certificate this is not needed, and costs nothing.
+ * Passing this check does not admit a call. The caller is identified again once the message has
+ * arrived (admission/admission-control.ts). If TLS verifies client certificates, the early check is
+ * unnecessary and is skipped.
  */
 
 /**
- * Makes the interceptor that refuses calls of unknown callers, and calls for which there is no
- * room, before their message is read.
+ * Creates an interceptor that rejects a call before its message is read if the caller is unknown or
+ * there is no capacity for the call.
  */
 export function refuseUnauthenticated(environment: CallEnvironment): ServerInterceptor {
   return (method, call) => {
-    // A method without a row needs no identity: health and reflection.
+    // Health and reflection are not in the method table and need no authentication.
     if (methodAt(method.path) === undefined) {
       return new ServerInterceptingCall(call);
     }

@@ -8,51 +8,52 @@ import { effectiveWithinMs, toEffectiveWithin } from "../wire/effective-within.j
 import type { CallContext } from "./call-context.js";
 
 /*
- * Waits until a revocation has gone as far as its caller asked, and says how far it went.
+ * Waits until a revocation has reached the propagation level that the caller requested, and reports
+ * the level reached.
  *
- * - COMMITTED: the store has it, which is so before anything here begins.
- * - REPLICATED: every replica of the store that was online has it too, so that none of them can
- *   take over without it.
- * - EVERYWHERE: and no cache can still accept what it ended. Nobody is asked for that: leases
- *   are bounded in time, so waiting for their end is enough, whoever cannot be reached.
+ * - COMMITTED: the store has the revocation. This is already true when the wait begins.
+ * - REPLICATED: every Redis replica that was online has it too, so a failover to one of them cannot
+ *   lose it.
+ * - EVERYWHERE: in addition, no cache can still accept the revoked sessions. The caches are not
+ *   contacted. Leases expire, so waiting for that is enough even if a client is unreachable.
  *
- * The revocation holds whatever happens here. So a wait ends with an answer and never with an
- * error: at the caller's deadline, and where the server stops, with what was reached by then.
+ * The revocation stays in effect whatever happens here, so a wait never fails. At the caller's
+ * deadline, or when the server stops, it returns the level reached so far.
  */
 
-/** A revocation that the store has. */
+/** A revocation that the store has committed. */
 interface Committed {
-  /** Its place in each partition that it is in. */
+  /** The revocation's revision in each partition that it affects. */
   readonly revisions: readonly Revision[];
   /** The largest staleness bound ever granted, in ms. */
   readonly leaseMaxMs: number;
 }
 
-/** The part of a response that says how far a revocation has gone. */
+/** The response fields that report how far a revocation has propagated. */
 interface Reached {
   readonly achieved: Propagation;
-  /** Undefined: nothing bounds it, because a primary that was replaced may go on answering. */
+  /** Undefined if there is no bound, because a replaced Redis primary may keep serving calls. */
   readonly effectiveWithin: Duration | undefined;
 }
 
-/** The parts that the waits need. */
+/** The options of `RevocationWaits`. */
 interface PropagationOptions {
   readonly store: Pick<Store, "replicate" | "replacedForMs">;
-  /** The clock that deadlines of calls are counted by. */
+  /** The clock used for call deadlines. */
   readonly clock: Clock;
-  /** The most calls that wait at once. One more is told at once how far it has come. */
+  /** The maximum number of waiting calls. Further calls return at once with the current level. */
   readonly waitingMax: number;
 }
 
-/** The longest wait for replicas of the store where the caller gave no deadline, in ms. */
+/** The longest single wait for Redis replicas, in ms, even if the call's deadline is later. */
 const REPLICATION_WAIT_MAX_MS = 10_000;
 
-/** The time that an answer has to travel before the caller's deadline, in ms. */
+/** The time reserved for the response to reach the caller before its deadline, in ms. */
 const ANSWER_MS = 100;
 
-/** The waits of revocations. */
+/** Makes revoking calls wait for the propagation level that they requested. */
 export class RevocationWaits {
-  /** The calls that asked for more than COMMITTED, by whether they got it. */
+  /** Counts the calls that requested more than COMMITTED, by whether they reached that level. */
   readonly results = { reached: 0, short: 0 };
   readonly #options: PropagationOptions;
   readonly #ends = new Set<() => void>();
@@ -62,13 +63,13 @@ export class RevocationWaits {
     this.#options = options;
   }
 
-  /** Has every wait answer now, and those that come. */
+  /** Ends all current waits and makes future ones return immediately. */
   end(): void {
     this.#hasEnded = true;
     for (const end of this.#ends) end();
   }
 
-  /** Waits until a revocation has reached a stage, or nobody can wait any longer. */
+  /** Waits until a revocation reaches `stage`, the deadline is near or the server stops. */
   async reach(
     stage: Propagation,
     { revisions, leaseMaxMs }: Committed,
@@ -83,7 +84,7 @@ export class RevocationWaits {
     }
     const isAsked = stage > Propagation.COMMITTED && leftMs > 0;
     if (isAsked && this.#ends.size < waitingMax && !this.#hasEnded) {
-      // Others need its place more than a call that only waits.
+      // A call that only waits should not count towards the in-flight limit.
       context.leave();
       const committedAtMs = clock.monotonicMs();
       const pauseMs = stage === Propagation.EVERYWHERE ? goneInMs() : Infinity;
@@ -99,7 +100,8 @@ export class RevocationWaits {
         }
         await Promise.all([confirm(), this.#pause(Math.min(leftMs, pauseMs))]);
         if (pauseMs > leftMs || replication === "pending") return;
-        // Another Redis may have taken over meanwhile, and caches have asked it.
+        // Confirm again: a failover during the pause may have let caches renew their leases from a
+        // new primary that lacks the revocation.
         replication = "pending";
         await confirm();
       });
@@ -114,7 +116,7 @@ export class RevocationWaits {
     };
   }
 
-  /** Waits for the work, or until every wait has to end. */
+  /** Waits until `work` settles or `end` is called. */
   async #untilEnd(work: () => Promise<void>): Promise<void> {
     await new Promise<void>((resolve) => {
       this.#ends.add(resolve);
@@ -126,7 +128,7 @@ export class RevocationWaits {
     });
   }
 
-  /** Waits no less than that: a timer counts whole ms, and may run up to one early. */
+  /** Waits at least `forMs`. It adds 1 ms because a timer can fire up to 1 ms early. */
   async #pause(forMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
       this.#options.clock.setTimer(Math.ceil(forMs) + 1, resolve);
@@ -134,9 +136,9 @@ export class RevocationWaits {
   }
 }
 
-/** Returns the stage that was reached, never more than was asked for. */
+/** Returns the propagation level that was reached, which never exceeds the requested one. */
 function achieved(stage: Propagation, replication: Replication, goneInMs: number): Propagation {
-  // Without replicas nobody can take over without it.
+  // If Redis has no replicas, a failover cannot lose the revocation, so it counts as confirmed.
   if (stage === Propagation.EVERYWHERE && goneInMs === 0 && replication !== "pending") {
     return Propagation.EVERYWHERE;
   }

@@ -13,29 +13,29 @@ import { explain } from "./explain.js";
 import { resetIfStuck } from "./stuck-stream.js";
 
 /*
- * Wraps the work of every streaming method. Beyond what unary.ts guards against, a
- * stream of grpc-js has three traps of its own:
+ * Wraps the handler of every streaming method. In addition to the pitfalls listed in unary.ts, a
+ * grpc-js stream has three of its own:
  *
- * - A write may never be settled. call-sink.ts sees to that.
- * - A handler that throws away a stream by draining the server ends it with CANCELLED,
- *   which clients do not retry. Streams end with a status that the handler chose.
- * - A status waits behind the data, and data that a client does not read waits for ever,
- *   with the stream, its buffers and its place in the count. So a stream that cannot be
- *   ended with its status in a second is reset (stuck-stream.ts).
+ * - A write may never complete. call-sink.ts handles that.
+ * - A stream that is dropped during server shutdown ends with CANCELLED, which clients do not
+ *   retry. Here, a stream ends with a status that the handler chose.
+ * - The status is queued behind the data. If the client does not read, the stream keeps its buffers
+ *   and counts towards the stream limit forever. A stream whose status is not delivered within a
+ *   second is therefore reset (stuck-stream.ts).
  */
 
-/** The place a stream writes to, and the caller that asked for it. */
+/** The context that the handler of a stream receives. */
 export interface StreamContext {
   readonly sink: WatchSink;
   readonly caller: Caller;
-  /** The name that the caller's streams are counted under. */
+  /** The key under which limits count this caller's streams. */
   readonly streamKey: string;
 }
 
-/** Serves one stream until the promise settles. Whatever it rejects with becomes the status. */
+/** Serves one stream until the promise settles. A rejection becomes the gRPC status. */
 type StreamWork<Request> = (request: Request, context: StreamContext) => Promise<void>;
 
-/** Makes the handler that grpc-js calls for a method whose work is `work`. */
+/** Wraps `work` as a grpc-js handler for a server-streaming method. */
 export function stream<Request, Response>(
   environment: CallEnvironment,
   work: StreamWork<Request>,
@@ -79,7 +79,7 @@ interface OpenStream {
   readonly context: StreamContext;
 }
 
-/** Serves until the caller may not have the stream any more, or would get another one. */
+/** Serves the stream until the caller loses its permission or its set of tenants changes. */
 async function holdWhileGranted(
   { admission, grants }: CallEnvironment,
   { call, context }: OpenStream,

@@ -2,10 +2,10 @@ import type { Clock } from "../../base/clock.js";
 import { resetStream } from "../../transport/reset-stream.js";
 import { transportOf } from "../wire/http2-stream.js";
 
-// A client that reads takes its status within a round trip.
+// A client that is reading receives the status within one round trip.
 const STATUS_GRACE_MS = 1000;
 
-/** Resets the HTTP/2 stream of a call whose client does not even read the status. */
+/** Resets a call's HTTP/2 stream if the client has not read the final status within a second. */
 export function resetIfStuck(call: object, clock: Clock): void {
   const transport = transportOf(call);
   if (transport === undefined || transport.closed) {

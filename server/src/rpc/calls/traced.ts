@@ -2,8 +2,9 @@ import type { SessionStore } from "../../store/session-store.js";
 import { activeTraces, bindTraces } from "../../tracing/active-traces.js";
 
 /**
- * Returns the environment for the call that begins now. For a sampled call its store is bound to
- * the trace, so that the scripts after a wait have spans too. Other calls get it as it is.
+ * Returns the environment to use for the current call. If the call is sampled, the store's methods
+ * are bound to its trace, so that scripts that run after an `await` also get spans. Otherwise the
+ * environment is returned unchanged.
  */
 export function traced<Environment extends { readonly store: SessionStore }>(
   environment: Environment,
@@ -11,7 +12,7 @@ export function traced<Environment extends { readonly store: SessionStore }>(
   if (activeTraces().length === 0) return environment;
   const operations = Object.entries(environment.store) as [string, () => unknown][];
   const store = Object.fromEntries(operations.map(([name, run]) => [name, bindTraces(run)]));
-  // A copy would freeze the members that follow the configuration file.
+  // Use a proxy, because a copy would not see changes when the configuration file is reloaded.
   return new Proxy(environment, {
     get: (target, name): unknown => (name === "store" ? store : Reflect.get(target, name)),
   });

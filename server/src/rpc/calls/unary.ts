@@ -9,20 +9,20 @@ import { measureCall } from "./call-meter.js";
 import { explain } from "./explain.js";
 
 /*
- * Wraps the work of every unary method. grpc-js leaves three traps to a handler: a
- * rejected promise ends the process, a second callback makes the client wait for its
- * deadline, and a call that nobody waits for any more is worked on all the same. Here a
- * handler is a function from a request to a promise, and none of the three can happen.
+ * Wraps the handler of every unary method. A plain grpc-js handler has three pitfalls: a rejected
+ * promise crashes the process, a second callback makes the client wait until its deadline, and a
+ * cancelled or expired call is still processed. Here a handler is a function from a request to a
+ * promise, and none of the three can happen.
  *
- * A call that nobody waits for is not started: the deadline and the cancellation are looked at
- * before the work begins, and by `context.check()` between the steps of work that has
- * several (R7, S-41). The steps before it are listed in admission/admission-control.ts.
+ * Cancellation and the deadline are checked before the handler starts. A handler with several steps
+ * checks them again with `context.check()` (R7, S-41). The checks that run before the handler are
+ * listed in admission/admission-control.ts.
  */
 
-/** The work of one method. It may reject with anything: `status.ts` decides what is told. */
+/** The handler of one method. It may reject with any value; `status.ts` maps that to a status. */
 type UnaryWork<Request, Response> = (request: Request, context: CallContext) => Promise<Response>;
 
-/** Makes the handler that grpc-js calls for a method whose work is `work`. */
+/** Wraps `work` as a grpc-js handler for a unary method. */
 export function unary<Request, Response>(
   environment: CallEnvironment,
   work: UnaryWork<Request, Response>,
@@ -52,7 +52,7 @@ async function start<Request, Response>(
   call: ServerUnaryCall<Request, Response>,
 ): Promise<Response> {
   const caller = admission.admit(call, call.request);
-  // Only now: an unauthenticated peer starts no trace (S-60).
+  // Start the trace only after admission, so that an unauthenticated peer cannot start one (S-60).
   const span = tracer?.start(call);
   const context = new UnaryContext(call, clock, caller);
   context.enter(admission);

@@ -15,40 +15,39 @@ import { STREAM_RETRY_MS } from "../admission/held-streams.js";
 import { RpcError, toRpcError, toServiceError } from "../wire/status.js";
 
 /*
- * Answers health checks: two requests, asked by two parties.
+ * Serves the two kinds of health check.
  *
- * Readiness (`""` and the services' names): may traffic come here? Only if every partition
- * of the store answered a pull lately and serves calls; a pull is refused on a read-only
- * replica of Redis, so a success means a writable primary.
+ * Readiness (`""` and the service names) tells a load balancer whether to send traffic here. It is
+ * SERVING only if every partition was pulled recently and can serve calls. A read-only Redis
+ * replica rejects pulls, so a successful pull implies a writable primary.
  *
- * Liveness (`liveness`): would a restart help? An outage of Redis is no reason, so it is
- * always SERVING; otherwise every replica would be restarted just when the caches behind
- * them ask most.
+ * Liveness (`liveness`) tells a supervisor whether a restart would help. It is always SERVING.
+ * Otherwise a Redis outage would restart every authority instance just when the caches need them
+ * most.
  *
- * Health needs no identity, so anybody may ask, as often and for whatever they like.
- * The implementation that grpc-health-check brings keeps every name that was ever
- * watched, of any length, so that unauthenticated peers could fill the memory. Here nothing is
- * kept of a name that is none of ours, and streams are counted.
+ * Health checks are unauthenticated. The implementation in grpc-health-check retains every service
+ * name that was ever watched, so any peer could fill the memory. This one retains no unknown name
+ * after its call ends, and limits the number of streams.
  */
 
-/** The parts that health takes, and the limits that decide readiness. */
+/** The dependencies of `Health` and its readiness threshold. */
 interface HealthEnvironment {
   readonly clock: Clock;
-  /** The milliseconds since each partition was last read and its calls served. */
+  /** Returns, for each partition, the ms since it was last read and able to serve calls. */
   readonly unservedMs: () => readonly number[];
-  /** The greatest of those ages at which the replica is ready. */
+  /** The instance is ready only while every value of `unservedMs` is below this. */
   readonly readyWithinMs: number;
   readonly intervalMs: number;
-  /** Told of each change of readiness. */
+  /** Receives a line for each change of readiness. */
   readonly log: Log;
 }
 
 const READINESS = ["", serviceName(SessionServiceService), serviceName(RevocationServiceService)];
 const LIVENESS = "liveness";
 
-/** The streams held at once: a client that checks its connection holds one, as of watches. */
+/** The maximum number of health streams. It matches the default limit on watch streams. */
 const HEALTH_WATCHES_MAX = 10_000;
-/** The name of a service: those of the contract are far shorter. */
+/** The maximum length of a watched service name. Real names are much shorter. */
 const NAME_CHARS_MAX = 128;
 
 interface HealthRequest {
@@ -79,7 +78,7 @@ export class Health {
     this.#update();
   }
 
-  /** True if traffic may come here. */
+  /** True if this authority instance should receive traffic. */
   get isReady(): boolean {
     return this.#isReady === true;
   }
@@ -89,7 +88,7 @@ export class Health {
     server.addService(definition, { check: this.#check, watch: this.#watch, list: this.#list });
   }
 
-  /** Looks at readiness again, and from now on at every interval. */
+  /** Evaluates readiness now and then at every interval. */
   start(): void {
     this.#update();
     this.#report.note(this.#latePartitions === 0 ? undefined : "late");
@@ -99,7 +98,7 @@ export class Health {
     });
   }
 
-  /** Says NOT_SERVING for good. */
+  /** Switches readiness to NOT_SERVING permanently. */
   drain(): void {
     this.#isDraining = true;
     this.#timer?.cancel();
@@ -145,7 +144,7 @@ export class Health {
 
   #hold(call: HealthStream): void {
     const { length } = call.request.service;
-    // The call keeps its request as long as it lives.
+    // Limit the name, because the call retains its request for as long as the stream is open.
     if (length > NAME_CHARS_MAX) {
       throw new RpcError(
         "INVALID_FIELD",

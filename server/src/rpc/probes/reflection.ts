@@ -8,17 +8,16 @@ import { ReflectionService } from "@grpc/reflection";
 import { HEALTH_DESCRIPTORS } from "./health-descriptor.js";
 
 /*
- * Serves the schemas of the contract to people with grpcurl. @grpc/reflection wants a package as
- * proto-loader makes it, and what proto-loader makes has lost its imports, its
- * proto3 `optional` and its file names, so that Go clients refuse it. All that is
- * read of the package are the encoded file descriptors, so it is given those of
- * the contract as `buf` wrote them, and nothing else. Health is in no contract of
- * ours; its descriptor is added so that `grpcurl … grpc.health.v1.Health/Check` works.
+ * Serves gRPC reflection, for tools such as grpcurl. @grpc/reflection expects a package from
+ * proto-loader, but proto-loader drops imports, proto3 `optional` and file names, so Go clients
+ * reject the result. The library reads only the encoded file descriptors, so it is given the ones
+ * that `buf` generated. The health descriptor is added so that `grpcurl …
+ * grpc.health.v1.Health/Check` works.
  */
 
 const FILE_FIELD = 1;
 
-/** Serves the schemas of the contract and of health. */
+/** Registers reflection for the Coatcheck services and the health service. */
 export function addReflection(server: Server): void {
   new ReflectionService({
     files: {

@@ -10,35 +10,34 @@ import { type PositionedRequest, RECEIVER_RULES } from "../rules/revocation-rule
 import { RpcError } from "../wire/status.js";
 
 /*
- * Reads the part that both requests of the service share.
+ * Parses the fields that WatchRevocations and SyncRevocations share.
  *
- * A position comes from a client and proves nothing: it may be of another
- * deployment, of a restored backup, or made up. A position that cannot be true is
- * refused here. A revision ahead of this replica is not refused, because it may be
- * true: the replica may be the one that is behind.
+ * The client's log position is untrusted. It may come from another deployment or a restored backup,
+ * or be invented. An impossible position is rejected here. A revision that is ahead of this
+ * authority instance is accepted, because the instance may be the one that is behind.
  */
 
-/** The validated part that both requests share. */
+/** The validated identity, tenant filter and log position of a watch or Sync request. */
 interface Receiver {
   readonly identity: WatcherIdentity;
   readonly filter: TenantFilter;
   readonly position: ReadonlyMap<number, Revision>;
 }
 
-/** The facts that a request is compared with. */
+/** The server state that a request is validated against. */
 interface PositionBounds {
   readonly clock: Clock;
   readonly deploymentId: string;
-  /** The heads that this replica knows. */
+  /** The latest head of each partition that this authority instance has read. */
   readonly heads: readonly Revision[];
-  /** Its tenants are meant where the request names none. */
+  /** If the request names no tenants, it gets all tenants of this caller. */
   readonly caller: Caller;
 }
 
-// A generation is unix microseconds. Clocks that differ by more than this are a fault to be seen.
+// A generation is a Unix time in microseconds. Clock skew above one hour is reported as an error.
 const GENERATION_AHEAD_MAX_US = 3_600_000_000;
 
-/** Reads an untrusted request. Throws INVALID_ARGUMENT for a position that cannot be true. */
+/** Parses an untrusted request. Throws INVALID_ARGUMENT if its position is impossible. */
 export function parseReceiver(request: PositionedRequest, bounds: PositionBounds): Receiver {
   enforceRules(RECEIVER_RULES, request);
   if (request.position.length > 0 && request.deploymentId !== bounds.deploymentId) {

@@ -5,24 +5,24 @@ import type { IncidentBoard } from "../../watch/tail/incident-board.js";
 import type { RevocationHub } from "../../watch/tail/revocation-hub.js";
 import type { HeldStreams } from "../admission/held-streams.js";
 
-/** The counts of this service. */
+/** The counters of the revocation service. */
 export interface RevocationCounters {
-  /** The Syncs answered. */
+  /** The number of Syncs served. */
   syncs: number;
-  /** The stale answers that clients said they accepted. */
+  /** The number of stale validation results that clients reported having accepted. */
   staleAccepts: number;
 }
 
-/** The parts that the handlers of the revocation service work with. */
+/** The dependencies of the revocation service's handlers. */
 export interface RevocationEnvironment {
   readonly hub: RevocationHub;
   readonly watchers: WatcherRegistry;
   readonly clock: Clock;
   /** The staleness bound L in ms. */
   readonly maxStalenessMs: number;
-  /** The incident mode, which bounds what may be granted now. */
+  /** Tracks incident mode, which can lower the staleness bound granted to clients. */
   readonly incidents: IncidentBoard;
-  /** The instances that synced here lately. */
+  /** The SDK clients that recently sent a Sync to this authority instance. */
   readonly instances: SyncedInstances;
   /** Counts the streams of each caller. */
   readonly streams: HeldStreams;

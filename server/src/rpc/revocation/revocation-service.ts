@@ -14,7 +14,7 @@ import type { RevocationEnvironment } from "./revocation-environment.js";
 import { syncRevocations } from "./sync-revocations.js";
 import { watchRevocations } from "./watch-revocations.js";
 
-/** The handlers, by the names of the contract. */
+/** The handlers, keyed by method name. */
 interface RevocationHandlers {
   readonly [method: string]: UntypedHandleCall;
   readonly watchRevocations: handleServerStreamingCall<
@@ -28,8 +28,8 @@ interface RevocationHandlers {
 }
 
 /**
- * The definition of the service for grpc-js. Messages that are already encoded pass
- * through, so that one made for a thousand watchers is encoded once.
+ * The service definition for grpc-js. It passes already encoded messages through, so that a message
+ * for a thousand watchers is encoded only once.
  */
 export const RevocationServiceDefinition = {
   watchRevocations: {

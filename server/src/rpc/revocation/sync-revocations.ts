@@ -9,7 +9,7 @@ import { encodeSyncAnswer } from "../wire/event-codec.js";
 import { parseReceiver } from "./receiver.js";
 import type { RevocationEnvironment } from "./revocation-environment.js";
 
-/** Answers one SyncRevocations with the bytes of its response. */
+/** Handles SyncRevocations and returns the encoded response. */
 export async function syncRevocations(
   environment: RevocationEnvironment,
   request: SyncRevocationsRequest,
@@ -24,7 +24,8 @@ export async function syncRevocations(
     heads: hub.heads(),
     caller,
   });
-  // Clients wait for a quarter of the bound they were granted; 0 grants none and they keep theirs.
+  // A client's Sync timeout is a quarter of the bound that it was last granted. A bound of 0 leaves
+  // that timeout unchanged, so the configured bound is used in that case.
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
   const answer = await answerSync({ hub, clock, maxStalenessMs: boundMs }, receiver);
   counters.syncs += 1;
@@ -36,7 +37,7 @@ export async function syncRevocations(
     staleAccepts: Number(request.staleAccepts),
   });
   const coverage = request.tenantIds.length === 0 ? receiver.filter.coverage : undefined;
-  // Asked after the pulls of this answer, which have brought the incident mode along.
+  // Read the bound again, because the pulls for this response may have changed the incident mode.
   return encodeSyncAnswer(answer, {
     deploymentId,
     coverage,
@@ -44,7 +45,7 @@ export async function syncRevocations(
   });
 }
 
-/** The position of the caller once it has applied the answer. */
+/** Returns the client's log position after it has applied the response. */
 function reached({ ranges }: SyncAnswer): readonly Revision[] {
   return ranges.map(({ through }) => through);
 }

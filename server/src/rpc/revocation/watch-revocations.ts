@@ -8,7 +8,7 @@ import { RpcError } from "../wire/status.js";
 import { parseReceiver } from "./receiver.js";
 import type { RevocationEnvironment } from "./revocation-environment.js";
 
-/** Serves one stream of WatchRevocations. It always ends with an error: a watch has no end. */
+/** Serves a WatchRevocations stream. It always ends with an error, because the log has no end. */
 export async function watchRevocations(
   environment: RevocationEnvironment,
   request: WatchRevocationsRequest,
@@ -37,7 +37,7 @@ export async function watchRevocations(
 function endOf(cause: CloseCause): RpcError {
   switch (cause) {
     case "ended":
-      // Nobody is left to read it.
+      // The client is gone and will not see this status.
       return new RpcError("NOT_STARTED", "The client or the network closed the stream");
     case "drained":
       return new RpcError(

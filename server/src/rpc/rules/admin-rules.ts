@@ -28,16 +28,16 @@ import {
 import { IP_BYTES, NAME_BYTES } from "./session-rules.js";
 import { adminCause } from "./termination-rules.js";
 
-/** The words that RevokeAllSessions asks for: nobody types them by accident. */
+/** The confirmation phrase that RevokeAllSessions requires, to prevent accidental calls. */
 const CONFIRM_REVOKE_ALL = "revoke all sessions";
 
-/** Sessions on one page of a search: with a few more the largest fit into 4 MB. */
+/** The maximum page size of a search. Even with the largest sessions, a page stays below 4 MB. */
 const FIND_PAGE_MAX = 256;
 
-/** Audit events on one page. */
+/** The maximum page size of ListAuditEvents. */
 const AUDIT_PAGE_MAX = 500;
 
-/** The longest incident, in ms: 7 days. One that is needed longer is a configuration. */
+/** The maximum duration of incident mode, in ms. For more than 7 days, change the configuration. */
 const INCIDENT_MS_MAX = 7 * 24 * 3_600_000;
 
 /** The rules of GetStats. */
@@ -49,16 +49,16 @@ export const GET_STATS_RULES = rulesOf<GetStatsRequest>({
   ],
 });
 
-/** The rules of ReapSessions: it asks for nothing. */
+/** The rules of ReapSessions, whose request has no fields. */
 export const REAP_RULES = rulesOf<ReapSessionsRequest>({});
 
-/** Watchers on one page: the largest take 1000 bytes each, and clients of gRPC take 4 MB by default. */
+/** The maximum page size of ListWatchers: entries of up to 1000 bytes in gRPC's default 4 MB. */
 export const WATCHERS_PAGE_MAX = 4000;
 
 /** The rules of ListWatchers. */
 export const LIST_WATCHERS_RULES = rulesOf<ListWatchersRequest>({
   pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: WATCHERS_PAGE_MAX })],
-  // The parser of page tokens refuses those that it did not make.
+  // The handler validates the page token when it parses it.
   pageToken: [],
 });
 
@@ -74,7 +74,7 @@ export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
   ],
   since: [instant("since", (m) => m.since)],
   pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: AUDIT_PAGE_MAX })],
-  // The parser of page tokens refuses those that it did not make.
+  // The handler validates the page token when it parses it.
   pageToken: [],
   maxAge: [
     duration("max_age", (m) => m.maxAge),
@@ -94,7 +94,7 @@ export const FIND_RULES = rulesOf<FindSessionsRequest>({
   state: [knownEnum("state", (m) => m.state, SessionState)],
   createdBefore: [instant("created_before", (m) => m.createdBefore)],
   pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: FIND_PAGE_MAX })],
-  // The parser of page tokens refuses those that it did not make.
+  // The handler validates the page token when it parses it.
   pageToken: [],
 });
 
@@ -106,7 +106,7 @@ export const REVOKE_ALL_RULES = rulesOf<RevokeAllSessionsRequest>({
   ...adminCause<RevokeAllSessionsRequest>(),
 });
 
-/** The rules of SetIncidentMode, where the deployment's own bound is `maxStalenessMs`. */
+/** The rules of SetIncidentMode. `maxStalenessMs` is the configured staleness bound. */
 export function incidentRules(maxStalenessMs: number): RuleTable<SetIncidentModeRequest> {
   return rulesOf<SetIncidentModeRequest>(
     {
@@ -129,7 +129,7 @@ export function incidentRules(maxStalenessMs: number): RuleTable<SetIncidentMode
           },
         ),
       ],
-      // Both values of each mean something.
+      // Both true and false are valid.
       stopCaching: [],
       stopCreating: [],
     },
@@ -152,6 +152,6 @@ function ifGiven<Message>(
 /** The rules of ReencryptSessions. */
 export const REENCRYPT_RULES = rulesOf<ReencryptSessionsRequest>({
   keyId: [identifier("key_id", (m) => m.keyId, { bytesMax: 64 })],
-  // The parser of page tokens refuses those that it did not make.
+  // The handler validates the page token when it parses it.
   pageToken: [],
 });

@@ -2,8 +2,8 @@ import { type DeniedNames, findDeniedName } from "../../session/denied-names.js"
 import { invalidField } from "./field-rules.js";
 
 /**
- * Refuses attributes whose names say that a secret stands there (S-13). The error has the denied name
- * as it is configured, and nothing of the request.
+ * Rejects attributes whose names suggest that they hold a secret (S-13). The error quotes the
+ * configured denied name, but nothing from the request.
  */
 export function refuseDeniedNames(
   field: string,

@@ -6,27 +6,27 @@ import { parseSessionId } from "../../session/token.js";
 import { RpcError } from "../wire/status.js";
 
 /*
- * Request rules: their shape and their kinds. The rules of each message are in the other
+ * The types and building blocks of request validation. The rules of each message are in the other
  * files of this folder.
  *
- * A rule names its field as the contract writes it and states its bound in words. Both go
- * to the caller; the value never does, because it may be a secret. A bound that is a number
- * stands in the rule as a number too. From it the tests make their values at, below and above
- * the bound, so that no rule can be forgotten (S-43).
+ * A rule names its field as the .proto file does and describes its constraint in words. The error
+ * contains both, plus the size or number found. It never contains text from the request, which may
+ * be a secret. A numeric limit is also stored as a number, from which the tests generate values at
+ * and beyond the limit, so that no such rule goes untested (S-43).
  */
 
-/** A number that a value is compared with, for the tests to step over. */
+/** A rule's numeric limit, from which the tests generate boundary values. */
 interface RuleLimit {
   readonly kind: "bytes" | "items" | "value";
   readonly min: number;
   readonly max: number;
 }
 
-/** One bound of one field of a message. */
+/** One constraint on one field of a message. */
 export interface FieldRule<Message> {
-  /** As the contract spells it; a dot before a field of a message in it. */
+  /** The field's name in the .proto file. Nested fields are joined with dots. */
   readonly field: string;
-  /** The bound, in words that fit after "must be". */
+  /** The constraint, in words that fit after "must be". */
   readonly bound: string;
   readonly limit: RuleLimit | undefined;
   readonly holds: (message: Message) => boolean;
@@ -37,10 +37,10 @@ export interface FieldRule<Message> {
   readonly finding: ((message: Message) => string) | undefined;
 }
 
-/** Every rule of a message. The caller is told the first that does not hold. */
+/** All rules of a message. The error reports the first one that is violated. */
 export type RuleTable<Message> = readonly FieldRule<Message>[];
 
-/** A value with rules as a whole. The fields of any other message need rules of their own. */
+/** The types that are validated as a single value. Other messages need rules for each field. */
 type Whole =
   | string
   | number
@@ -53,12 +53,12 @@ type Whole =
   | Timestamp
   | Revision;
 
-/** The rules of a oneof: of each case by its name, and under "any" those of all of them. */
+/** The rules of a oneof: those of each case under its name, and the common ones under "any". */
 type CasesOf<Value extends { readonly $case: string }, Message> = Readonly<
   Record<Value["$case"] | "any", RuleTable<Message>>
 >;
 
-// The brackets keep a union in one piece: the cases of a oneof together.
+// The brackets stop the conditional type from distributing over the cases of a oneof.
 type RulesOf<Value, Message> = [Value] extends [Whole]
   ? RuleTable<Message>
   : [Value] extends [{ readonly $case: string }]
@@ -66,32 +66,32 @@ type RulesOf<Value, Message> = [Value] extends [Whole]
     : FieldsOf<Value, Message>;
 
 /**
- * The rules of each field of a message, by the field's name. A field that is added to the contract
- * does not compile until it has an entry; one that needs no rule has an empty list and says why.
+ * The rules of each field of a message, keyed by field name. A new protobuf field does not compile
+ * until it has an entry. A field that needs no rule gets an empty list and a comment that explains
+ * why.
  */
 export type FieldsOf<Value, Message = Value> = {
   readonly [Field in keyof Value]-?: RulesOf<NonNullable<Value[Field]>, Message>;
 };
 
-/** The size of a text. */
+/** The allowed size of a string. */
 interface TextBounds {
-  /** In UTF-8 bytes. */
+  /** The maximum size in UTF-8 bytes. */
   readonly bytesMax: number;
   readonly bytesMin?: number;
 }
 
-/** The time by which a caller's clock may be ahead of ours before an instant counts as future. */
+/** How far a caller's clock may be ahead before its timestamps count as future, in ms. */
 export const CLOCK_SKEW_MS = 60_000;
 
-// Control characters have no business in an identifier: they forge log lines (S-45). The
-// replacement character stands for bytes that were no UTF-8, and two different such names would
-// become one (INC-05).
+// Control characters in an identifier could forge log lines (S-45). U+FFFD is rejected because it
+// replaces invalid UTF-8, so two different identifiers could decode to the same string (INC-05).
 const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\ufffd]/u;
 const PRINTABLE_ASCII = /^[\u0020-\u007e]*$/;
 const AMR_METHOD = /^[A-Za-z0-9_.:-]{1,32}$/;
-/** The longest duration, in seconds: 10,000 years, as the contract of Duration has it. */
+/** The maximum of a protobuf Duration in seconds, which is 10,000 years. */
 const DURATION_SECONDS_MAX = 315_576_000_000n;
-/** The last instant that the contract of Timestamp has, in seconds. */
+/** The maximum of a protobuf Timestamp, in seconds. */
 const TIMESTAMP_SECONDS_MAX = 253_402_300_799n;
 const SAFE_INTEGERS = 2n ** 53n;
 const CORRECT_IT = "correct the request before retrying";
@@ -99,7 +99,7 @@ const CORRECT_IT = "correct the request before retrying";
 /** The format of a session id, in words. */
 export const SESSION_ID_FORMAT = "24 letters and digits, starting with 00 to 0f";
 
-/** Makes the table of a message: the rules of its fields in order, then those between fields. */
+/** Builds a message's rule table: the rules of each field in order, then the cross-field rules. */
 export function rulesOf<Message>(
   fields: FieldsOf<Message>,
   betweenFields: RuleTable<Message> = [],
@@ -133,7 +133,10 @@ export function brokenRule<Message>(
   return table.find((rule) => !rule.holds(message));
 }
 
-/** Makes the INVALID_ARGUMENT for a field. Neither text may quote the request. */
+/**
+ * Creates the INVALID_ARGUMENT error for a field. `bound` follows "must be" and `finding` follows
+ * "but". None of the arguments may quote text from the request.
+ */
 export function invalidField(field: string, bound: string, finding?: string): RpcError {
   const rest = finding === undefined ? `; ${CORRECT_IT}` : `, but ${finding}`;
   return new RpcError("INVALID_FIELD", `Cannot accept ${field}: it must be ${bound}${rest}`, {
@@ -161,7 +164,7 @@ export function entryFinding(entries: readonly string[], bytesMax: number): stri
   return `the entry at index ${index} has ${countBytes(sizes[index] ?? 0)}; correct or remove it`;
 }
 
-/** An identifier: bounded and without control characters. */
+/** Requires a string within the size limits and without control characters. */
 export function identifier<Message>(
   field: string,
   read: (message: Message) => string,
@@ -179,7 +182,7 @@ export function identifier<Message>(
   };
 }
 
-/** A text for people, or one that only a machine compares. Only its size is bounded. */
+/** Requires a string within the size limits, with any content. */
 export function freeText<Message>(
   field: string,
   read: (message: Message) => string,
@@ -188,7 +191,7 @@ export function freeText<Message>(
   return textRule(field, read, bounds);
 }
 
-/** An idempotency key: printable ASCII, empty for none. */
+/** Requires an idempotency key of at most 64 printable ASCII characters. It may be empty. */
 export function requestId<Message>(read: (message: Message) => string): FieldRule<Message> {
   const size = textRule("request_id", read, { bytesMax: 64 });
   return {
@@ -202,7 +205,7 @@ export function requestId<Message>(read: (message: Message) => string): FieldRul
   };
 }
 
-/** A list with at most so many items. */
+/** Requires a list of at most `max` items. */
 export function itemCount<Message>(
   field: string,
   read: (message: Message) => readonly unknown[],
@@ -217,7 +220,7 @@ export function itemCount<Message>(
   };
 }
 
-/** A whole number in a range. */
+/** Requires a number within an inclusive range. */
 export function inRange<Message>(
   field: string,
   read: (message: Message) => number,
@@ -232,7 +235,7 @@ export function inRange<Message>(
   };
 }
 
-/** A number of an enum of the contract. An unknown one is refused, never guessed at. */
+/** Requires a known enum value. An unknown number is rejected rather than given a default. */
 export function knownEnum<Message>(
   field: string,
   read: (message: Message) => number,
@@ -247,7 +250,7 @@ export function knownEnum<Message>(
   );
 }
 
-/** A rule that is none of the common kinds. */
+/** Creates a rule from an arbitrary predicate. */
 export function plain<Message>(
   field: string,
   bound: string,
@@ -256,7 +259,7 @@ export function plain<Message>(
   return { field, bound, limit: undefined, holds, finding: undefined };
 }
 
-/** A duration that is absent, or valid and not negative. */
+/** Requires a duration, if set, to be valid and not negative. */
 export function duration<Message>(
   field: string,
   read: (message: Message) => Duration | undefined,
@@ -270,7 +273,7 @@ export function duration<Message>(
   });
 }
 
-/** An instant that is absent, or valid, not before 1970 and not in the future. */
+/** Requires a timestamp, if set, to be valid, not before 1970 and not in the future. */
 export function pastInstant<Message>(
   field: string,
   read: (message: Message) => Timestamp | undefined,
@@ -285,7 +288,7 @@ export function pastInstant<Message>(
   });
 }
 
-/** An instant that is absent, or any that the contract of Timestamp has from 1970 on. */
+/** Requires a timestamp, if set, to be valid and not before 1970. */
 export function instant<Message>(
   field: string,
   read: (message: Message) => Timestamp | undefined,
@@ -296,7 +299,7 @@ export function instant<Message>(
   });
 }
 
-/** An instant that is absent, or valid and in the future. */
+/** Requires a timestamp, if set, to be valid and in the future. */
 export function futureInstant<Message>(
   field: string,
   read: (message: Message) => Timestamp | undefined,
@@ -313,7 +316,7 @@ export function futureInstant<Message>(
   });
 }
 
-/** Authentication methods: bounded in number, length and characters. */
+/** Limits the number, length and characters of authentication methods (AMR). */
 export function amr<Message>(
   field: string,
   read: (message: Message) => readonly string[],
@@ -326,7 +329,7 @@ export function amr<Message>(
   ];
 }
 
-/** A session id of the right shape and partition. */
+/** Requires a well-formed session id with a valid partition prefix. */
 export function sessionId<Message>(
   field: string,
   read: (message: Message) => string,
@@ -338,7 +341,7 @@ export function sessionId<Message>(
   );
 }
 
-/** A revision whose partition exists and whose numbers are below 2^53. */
+/** Requires a revision, if set, to have a valid partition and numbers below 2^53. */
 export function revision<Message>(
   field: string,
   read: (message: Message) => Revision | undefined,
@@ -358,7 +361,7 @@ export function revision<Message>(
   );
 }
 
-/** UTF-8 bytes of a text. */
+/** Returns the size of a string in UTF-8 bytes. */
 export function utf8Bytes(text: string): number {
   return Buffer.byteLength(text, "utf8");
 }
@@ -374,7 +377,7 @@ function textRule<Message>(
     limit: { kind: "bytes", min: bytesMin, max: bytesMax },
     holds: (message) => {
       const text = read(message);
-      // A UTF-16 unit is at most 3 bytes, so most texts need no count.
+      // A UTF-16 code unit takes at most 3 bytes, so most strings pass without counting bytes.
       return text.length * 3 <= bytesMax && text.length >= bytesMin
         ? true
         : utf8Bytes(text) <= bytesMax && utf8Bytes(text) >= bytesMin;

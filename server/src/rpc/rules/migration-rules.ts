@@ -17,21 +17,21 @@ import {
 } from "./field-rules.js";
 import { TENANT_BYTES } from "./session-rules.js";
 
-/** Sessions in one ImportSessions: their scripts wait in Redis at once, before those of others. */
+/** The maximum batch size. A batch's scripts are queued in Redis together and delay other calls. */
 const IMPORT_ITEMS_MAX = 64;
 
-/** An old id. A shorter one has less than 64 bits as hex, and could be guessed. */
+/** The size of a session id from the old store. Fewer than 16 hex digits could be guessed. */
 const FOREIGN_ID_BYTES = { bytesMin: 16, bytesMax: 512 };
 
 /** The rules of ImportSessions. */
 export const IMPORT_RULES = rulesOf<ImportSessionsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
   items: [itemCount("items", (m) => m.items, IMPORT_ITEMS_MAX)],
-  // Both values have a meaning.
+  // Both true and false are valid.
   dryRun: [],
 });
 
-/** The rules of each item of ImportSessions. Its session has those of CreateSession as well. */
+/** The rules of each ImportSessions item. Its session must also pass the CreateSession rules. */
 export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
   identifier("foreign_id", (m) => m.foreignId, FOREIGN_ID_BYTES),
   plain(
@@ -59,7 +59,7 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
 /** The rules of ExchangeSession. */
 export const EXCHANGE_RULES = rulesOf<ExchangeSessionRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
-  // It comes from a cookie and is only hashed. One that cannot be imported is not found.
+  // The id comes from a cookie and is only hashed. An invalid id is simply not found.
   foreignId: [],
   requestId: [requestId((m) => m.requestId)],
 });
@@ -67,6 +67,6 @@ export const EXCHANGE_RULES = rulesOf<ExchangeSessionRequest>({
 /** The rules of RevokeImportedSession. */
 export const REVOKE_IMPORTED_RULES = rulesOf<RevokeImportedSessionRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
-  // As in an exchange.
+  // The id is only hashed, as in ExchangeSession.
   foreignId: [],
 });

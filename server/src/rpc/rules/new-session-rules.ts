@@ -12,7 +12,8 @@ import {
 } from "./field-rules.js";
 
 /*
- * The rules that a new session has however it is made: by CreateSession, or by a login.
+ * The rules shared by both ways to start a session: CreateSession, and RotateSession with
+ * `bind_subject`.
  */
 
 interface WithDevice {
@@ -23,7 +24,7 @@ interface WithLifetime {
   readonly lifetime?: SessionLifetime | undefined;
 }
 
-/** The rules of the device that the session will live on. */
+/** The rules of the `device` field. */
 export function device<Message extends WithDevice>(): FieldsOf<Device, Message> {
   return {
     id: [identifier("device.id", (m) => m.device?.id ?? "", { bytesMax: 128 })],
@@ -33,7 +34,7 @@ export function device<Message extends WithDevice>(): FieldsOf<Device, Message> 
   };
 }
 
-/** The rules of a shorter life than the policy gives. */
+/** The rules of the `lifetime` field, which shortens the policy's timeouts. */
 export function lifetime<Message extends WithLifetime>(
   nowMs: () => number,
 ): FieldsOf<SessionLifetime, Message> {
@@ -44,7 +45,7 @@ export function lifetime<Message extends WithLifetime>(
   };
 }
 
-/** Refuses what a session keeps for life where a rotation makes no new one. */
+/** Allows a field that is fixed at creation only if the rotation creates a new session. */
 export function onlyForNewSession(
   field: string,
   isAbsent: (message: RotateSessionRequest) => boolean,
@@ -54,7 +55,7 @@ export function onlyForNewSession(
   });
 }
 
-/** A timeout that is absent, or as long as the shortest that a policy may have. */
+/** Requires a timeout, if set, to be at least 1 s, the shortest that a policy may have. */
 function timeout<Message>(
   field: string,
   read: (message: Message) => Duration | undefined,

@@ -10,19 +10,19 @@ import {
 } from "./field-rules.js";
 
 /*
- * The rules of requests that name a session by its id or a token, and may say whose it has to be.
+ * The rules of requests that identify a session by id or token and can require a certain owner.
  */
 
-/** The name of a tenant, in UTF-8 bytes. */
+/** The maximum size of a tenant id, in UTF-8 bytes. */
 const TENANT_BYTES_MAX = 128;
-/** A subject, in UTF-8 bytes: an address of mail has at most 254. */
+/** The maximum size of a subject, in UTF-8 bytes. An email address has at most 254. */
 export const SUBJECT_BYTES_MAX = 256;
 
 interface Owned extends Added<{ readonly tenantId: string }> {
   readonly subject?: string | undefined;
 }
 
-/** The tenant and the subject that a session named otherwise must belong to. */
+/** The rules of the optional tenant and subject that the session must belong to. */
 export function owner<Message extends Owned>(): FieldsOf<Owned, Message> {
   return {
     tenantId: [ownTenant("tenant_id", (m) => m.tenantId)],
@@ -37,7 +37,7 @@ export function owner<Message extends Owned>(): FieldsOf<Owned, Message> {
   };
 }
 
-/** A session id that is named because its owner is compared: without a tenant there is none. */
+/** The rules of `owned_session_id`, which needs a tenant to check the session's owner against. */
 export function ownedSessionId<Message extends Owned>(
   read: (message: Message) => string | undefined,
 ): RuleTable<Message> {
@@ -49,7 +49,7 @@ export function ownedSessionId<Message extends Owned>(
   ];
 }
 
-/** The rule of a tenant that may be left out. */
+/** The rule of an optional tenant id. */
 export function ownTenant<Message>(
   field: string,
   read: (message: Message) => string,
@@ -57,7 +57,7 @@ export function ownTenant<Message>(
   return identifier(field, read, { bytesMax: TENANT_BYTES_MAX });
 }
 
-/** The rule of a session id that may be left out. */
+/** The rule of an optional session id. */
 export function sessionIdIfNamed<Message>(
   field: string,
   read: (message: Message) => string | undefined,

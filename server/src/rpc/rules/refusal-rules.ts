@@ -7,9 +7,9 @@ import {
 
 import { identifier, inRange, itemCount, plain, rulesOf, sessionId } from "./field-rules.js";
 
-/** Sessions in one ReportRefusals: as many as one append to the audit trail takes. */
+/** The maximum number of sessions per report, which matches the audit trail's batch size. */
 const REFUSAL_ITEMS_MAX = 64;
-/** Refusals of one session in one report: more than a service answers between two of them. */
+/** The maximum count in one entry. It exceeds what a service can reject between two reports. */
 const REFUSALS_MAX = 1_000_000;
 const ROUTINE_REFUSALS: readonly ValidationOutcome[] = [
   ValidationOutcome.MALFORMED,
@@ -23,14 +23,14 @@ const ROUTINE_REFUSALS: readonly ValidationOutcome[] = [
 ];
 const BINDING_FIELDS: readonly string[] = ["ip_address", "user_agent", "device_id"];
 
-/** As many as there are outcomes: each is told once. */
+/** The number of validation outcomes, each of which may be reported once. */
 const COUNTS_MAX = 10;
 
 /** The rules of ReportRefusals as a whole. */
 export const REPORT_RULES = rulesOf<ReportRefusalsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, { bytesMin: 1, bytesMax: 128 })],
   items: [itemCount("items", (m) => m.items, REFUSAL_ITEMS_MAX)],
-  // Any number may have found no room.
+  // Any number of rejections may have been omitted from the report.
   omitted: [],
   counts: [
     itemCount("counts", (m) => m.counts, COUNTS_MAX),
@@ -40,7 +40,7 @@ export const REPORT_RULES = rulesOf<ReportRefusalsRequest>({
   ],
 });
 
-/** The rules of each number of routine refusals. */
+/** The rules of each entry in `counts`. */
 export const COUNT_RULES = rulesOf<ReportRefusalsRequest_OutcomeCount>({
   outcome: [
     plain(

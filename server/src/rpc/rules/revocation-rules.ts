@@ -11,17 +11,17 @@ import {
   withFinding,
 } from "./field-rules.js";
 
-/** The fields that both requests of the service have: those of WatchRevocations. */
+/** The fields that WatchRevocations and SyncRevocations share. */
 export type PositionedRequest = WatchRevocationsRequest;
 
 const SAFE_INTEGERS = 2n ** 53n;
-/** Tenants whose events one client asks for: each event is compared with them. */
+/** The maximum number of tenants in one client's filter. Every event is checked against it. */
 export const TENANTS_MAX = 64;
 
-// Between two Syncs, which are a second apart: nobody answers that often.
+// No client can serve this many validations in the second or so between two Syncs.
 const STALE_ACCEPTS_END = 2n ** 32n;
 
-/** The rules of WatchRevocations and SyncRevocations that need nothing but the request. */
+/** The shared rules of watch and Sync requests that do not depend on server state. */
 export const RECEIVER_RULES = rulesOf<PositionedRequest>({
   position: [
     itemCount("position", (m) => m.position, PARTITION_COUNT),
@@ -55,11 +55,11 @@ export const RECEIVER_RULES = rulesOf<PositionedRequest>({
   sdkVersion: [identifier("sdk_version", (m) => m.sdkVersion, { bytesMax: 64 })],
 });
 
-/** The rules of the fields that SyncRevocations has beyond those. */
+/** The rules of the fields that only SyncRevocations has. */
 export const SYNC_RULES = rulesOf<Omit<SyncRevocationsRequest, keyof PositionedRequest>>({
-  // Both values mean something.
+  // Both true and false are valid.
   staleAllowed: [],
-  // A count for operators, believed of whoever may Sync.
+  // This count is only shown to operators, so any caller that may Sync is trusted to report it.
   staleAccepts: [
     plain("stale_accepts", "below 2^32", ({ staleAccepts }) => staleAccepts < STALE_ACCEPTS_END),
   ],

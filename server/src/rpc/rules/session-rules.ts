@@ -44,36 +44,36 @@ import {
 } from "./owner-rules.js";
 import { TENANTS_MAX } from "./revocation-rules.js";
 
-/** Attributes of one session: keys and values together, in UTF-8 bytes. */
+/** The maximum total size of a session's attribute keys and values, in UTF-8 bytes. */
 const ATTRIBUTES_BYTES_MAX = 8192;
-/** Attributes of one session, in number. Above it the count itself is the cost. */
+/** The maximum number of attributes per session. Many tiny attributes are costly to process. */
 const ATTRIBUTES_MAX = 64;
-/** The bound of `attributesFit`, in words. */
+/** The limits that `attributesFit` checks, in words for an error message. */
 export const ATTRIBUTES_BOUND = `within ${ATTRIBUTES_MAX} attributes and ${ATTRIBUTES_BYTES_MAX} bytes of keys and values in total`;
-/** Items of a batch: 256 replies of 320 bytes stay far below what a client accepts. */
+/** The maximum batch size. 256 responses of 320 bytes stay far below a client's message limit. */
 const BATCH_ITEMS_MAX = 256;
-/** Uses in one TouchSessions: 71 kB, below the message limit (S-40). */
+/** The maximum number of touches per request: 71 kB, which is below the message limit (S-40). */
 const TOUCH_ITEMS_MAX = 1000;
-/** Sessions on one page. */
+/** The maximum page size of ListSessions. */
 const PAGE_SIZE_MAX = 500;
-/** The key of an attribute, in UTF-8 bytes. */
+/** The maximum size of an attribute key, in UTF-8 bytes. */
 const ATTRIBUTE_KEY_BYTES_MAX = 128;
-/** The name of a tenant that has to be given. */
+/** The size limits of a required tenant id. */
 export const TENANT_BYTES = { bytesMin: 1, bytesMax: 128 };
-/** The id of a client, a device or an origin. */
+/** The size limit of a client id, device id or origin. */
 export const NAME_BYTES = { bytesMax: 128 };
-/** The text of an address. */
+/** The size limit of an IP address string. */
 export const IP_BYTES = { bytesMax: 64 };
 const AGENT_BYTES = { bytesMax: 512 };
 const AAL = { min: 0, max: 3 };
 
-/** The tables of the messages with instants, which are compared with the time. */
+/** The rule tables that compare timestamps with the current time. */
 interface TimedRules {
   readonly create: RuleTable<CreateSessionRequest>;
   readonly rotate: RuleTable<RotateSessionRequest>;
 }
 
-/** The rules of CreateSession and RotateSession, whose instants may not lie in the future. */
+/** Builds the rules of CreateSession and RotateSession, which check timestamps against `nowMs`. */
 export function timedRules(nowMs: () => number): TimedRules {
   return {
     create: rulesOf<CreateSessionRequest>({
@@ -101,7 +101,7 @@ export function timedRules(nowMs: () => number): TimedRules {
     }),
     rotate: rulesOf<RotateSessionRequest>(
       {
-        // A malformed token is an answer: MALFORMED.
+        // A malformed token is not an error. The response has the outcome MALFORMED.
         token: [],
         trigger: [knownEnum("trigger", (m) => m.trigger, withoutUnspecified(RotationTrigger))],
         bindSubject: [
@@ -132,7 +132,7 @@ export function timedRules(nowMs: () => number): TimedRules {
 /** The rules of ValidateSession, and of each item of a batch. */
 export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
   {
-    // With `any_tenant` there is none to check: a rule below demands that.
+    // With `any_tenant`, skip this check. A cross-field rule below requires an empty tenant_id.
     tenantId: [identifier("tenant_id", (m) => (m.anyTenant ? "any" : m.tenantId), TENANT_BYTES)],
     anyTenant: {
       tenantIds: [
@@ -150,7 +150,7 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
         ),
       ],
     },
-    // A malformed token is an answer: MALFORMED.
+    // A malformed token is not an error. The response has the outcome MALFORMED.
     token: [],
     touch: [knownEnum("touch", (m) => m.touch, TouchMode)],
     audienceClientIds: [
@@ -194,7 +194,7 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
   ],
 );
 
-/** The rules of a batch as a whole. Each item is held to `VALIDATE_RULES` and fails alone. */
+/** The rules of a whole batch. Each item is checked by `VALIDATE_RULES` and fails on its own. */
 export const BATCH_RULES = rulesOf<BatchValidateSessionsRequest>({
   items: [itemCount("items", (m) => m.items, BATCH_ITEMS_MAX)],
 });
@@ -228,7 +228,7 @@ export const GET_RULES = rulesOf<GetSessionRequest>({
   attributePrefix: [
     freeText("attribute_prefix", (m) => m.attributePrefix, { bytesMax: ATTRIBUTE_KEY_BYTES_MAX }),
   ],
-  // Both values mean something.
+  // Both true and false are valid.
   includeHistory: [],
 });
 
@@ -237,12 +237,12 @@ export const LIST_RULES = rulesOf<ListSessionsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
   subject: [identifier("subject", (m) => m.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX })],
   pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: PAGE_SIZE_MAX })],
-  // The parser of page tokens refuses those that it did not make.
+  // The handler validates the page token when it parses it.
   pageToken: [],
   deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BYTES)],
 });
 
-/** The rules of UpdateSession. The sum of the attributes is checked after the merge. */
+/** The rules of UpdateSession. The handler checks the total attribute size after merging. */
 export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   sessionId: [
     sessionIdIfNamed("session_id", (m) => (m.ownedSessionId === "" ? m.sessionId : undefined)),
@@ -272,13 +272,13 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
       (m) => m.expectedVersion === undefined || m.expectedVersion < 2n ** 53n,
     ),
   ],
-  // Both values mean something.
+  // Both true and false are valid.
   invalidateCaches: [],
   requestId: [requestId((m) => m.requestId)],
   ...owner<UpdateSessionRequest>(),
 });
 
-/** True if attributes fit into a session, keys and values counted together. */
+/** True if the attributes are within a session's limits on count and total size. */
 export function attributesFit(attributes: ReadonlyMap<string, string>): boolean {
   let bytes = 0;
   for (const [key, value] of attributes) {
@@ -347,10 +347,10 @@ function withoutUnspecified(known: Readonly<Record<string, number>>): Record<str
 
 /** The rules of RecoverSession. */
 export const RECOVER_RULES = rulesOf<RecoverSessionRequest>({
-  // A malformed token is an answer: MALFORMED.
+  // A malformed token is not an error. The response has the outcome MALFORMED.
   recoveryToken: [],
   requestId: [requestId((m) => m.requestId)],
   tenantId: [ownTenant("tenant_id", (m) => m.tenantId)],
-  // Only the record tells which versions there are.
+  // The handler checks the version against those stored with the session.
   restoreVersion: [],
 });

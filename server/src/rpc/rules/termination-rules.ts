@@ -34,10 +34,13 @@ import { NAME_BYTES, TENANT_BYTES } from "./session-rules.js";
 
 const SENTENCE_BYTES = { bytesMax: 512 };
 
-/** Sessions that one BatchRevokeSessions ends: as many as a full batch of validations has. */
+/** The maximum number of sessions per BatchRevokeSessions, the same as for a validation batch. */
 const REVOKED_IDS_MAX = 256;
 
-/** The rules of RevokeSession. A malformed token is `found: false`, a malformed session id a mistake. */
+/**
+ * The rules of RevokeSession. A malformed session id is an error, whereas a malformed token only
+ * results in `found: false`.
+ */
 export const REVOKE_RULES = rulesOf<RevokeSessionRequest>({
   target: {
     any: [
@@ -61,7 +64,10 @@ export const REVOKE_RULES = rulesOf<RevokeSessionRequest>({
   ...owner<RevokeSessionRequest>(),
 });
 
-/** The rules of RevokeSubjectSessions. An empty device id would mean all sessions without a device. */
+/**
+ * The rules of RevokeSubjectSessions. An empty device id is rejected, because it would match every
+ * session that has no device.
+ */
 export const REVOKE_SUBJECT_RULES = rulesOf<RevokeSubjectSessionsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
   subject: [identifier("subject", (m) => m.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX })],
@@ -87,13 +93,13 @@ export const REVOKE_SUBJECT_RULES = rulesOf<RevokeSubjectSessionsRequest>({
   ...cause<RevokeSubjectSessionsRequest>(),
 });
 
-/** The rules of RevokeTenantSessions, whose instant may not lie in the future. */
+/** Builds the rules of RevokeTenantSessions, whose `created_before` must not be in the future. */
 export function revokeTenantRules(nowMs: () => number): RuleTable<RevokeTenantSessionsRequest> {
   return rulesOf<RevokeTenantSessionsRequest>({
     tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
     clientId: [identifier("client_id", (m) => m.clientId, NAME_BYTES)],
     createdBefore: [pastInstant("created_before", (m) => m.createdBefore, nowMs)],
-    // Both values mean something.
+    // Both true and false are valid.
     dryRun: [],
     ...cause<RevokeTenantSessionsRequest>(),
   });
@@ -117,7 +123,7 @@ export const BATCH_REVOKE_RULES = rulesOf<BatchRevokeSessionsRequest>({
   ...adminCause<BatchRevokeSessionsRequest>(),
 });
 
-/** The reason for ending sessions, and how far that has to go, as an administrator says it. */
+/** The fields that all revoking requests share: reason, propagation level and request id. */
 interface AdminCause {
   readonly reason: RevocationReason;
   readonly reasonAdmin: string;
@@ -130,7 +136,7 @@ interface Caused extends AdminCause {
   readonly initiatingEntity: InitiatingEntity;
 }
 
-/** The rules of the cause where an administrator ends sessions, which need not be said. */
+/** The shared rules of admin revocations, which have no `initiating_entity` field. */
 export function adminCause<Message extends AdminCause>(): FieldsOf<AdminCause, Message> {
   return {
     reason: [knownEnum("reason", (m) => m.reason, RevocationReason)],

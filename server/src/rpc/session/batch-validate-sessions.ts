@@ -18,13 +18,13 @@ import type { SessionEnvironment } from "./session-environment.js";
 import { answerMalformed, askStore, readValidate } from "./validate-session.js";
 
 /*
- * BatchValidateSessions answers many tokens at the cost of few script calls: the store has the
- * items of one partition share one. A batch takes one step at a time in each. Every item is
- * answered as if it were alone. An invalid item, one that asks for a revision this
- * replica has not seen, and a partition that is away fail no other items.
+ * BatchValidateSessions validates many tokens with few Redis script calls, because the store
+ * combines the items of a partition into one script. A batch runs one step at a time in each
+ * partition. Each item gets the same result as a single call would. An invalid item, an item whose
+ * `min_revision` has not been reached, or an unreachable partition does not fail other items.
  */
 
-/** An error as it is told, and its encoded `google.rpc.Status`. */
+/** An item's error, together with its encoded `google.rpc.Status`. */
 interface Failure {
   readonly rpcError: RpcError;
   readonly status: Uint8Array;
@@ -38,17 +38,17 @@ interface PendingItem {
   readonly command: ValidateCommand;
 }
 
-/** The caller of a batch, and the ways to tell what failed. */
+/** The caller of a batch, and the callbacks that report failed items. */
 interface BatchContext {
   readonly caller: Caller;
   readonly callerKey: string;
   readonly origin: AuditOrigin;
   readonly explain: (error: unknown) => RpcError;
-  /** Told of an item that failed before the store was asked, once for each tenant. */
+  /** Called for an item that was rejected before the store lookup, at most once per tenant. */
   readonly onRefused: (item: ValidateSessionRequest, rpcError: RpcError) => void;
 }
 
-/** Answers up to 256 tokens with an encoded `BatchValidateSessionsResponse`. */
+/** Validates up to 256 tokens and returns an encoded `BatchValidateSessionsResponse`. */
 export async function batchValidateSessions(
   environment: SessionEnvironment,
   request: BatchValidateSessionsRequest,
@@ -69,7 +69,7 @@ class Batch {
   readonly results: ItemResult[] = [];
   readonly #environment: SessionEnvironment;
   readonly #context: BatchContext;
-  /** The items of a script that failed have one error, which is logged once. */
+  /** Items of the same failed script share one error object, so it is logged only once. */
   readonly #failures = new Map<unknown, Failure>();
 
   constructor(environment: SessionEnvironment, context: BatchContext) {
@@ -77,7 +77,7 @@ class Batch {
     this.#context = context;
   }
 
-  /** Answers the items that need no store and groups the others by partition. */
+  /** Resolves the items that need no store lookup and groups the others by partition. */
   read(items: readonly ValidateSessionRequest[]): Map<number, PendingItem[]> {
     const groups = new Map<number, PendingItem[]>();
     const refused = new Set<string>();
@@ -103,7 +103,7 @@ class Batch {
     return groups;
   }
 
-  /** Writes the result of one item. Never rejects: one that fails leaves the others as they are. */
+  /** Validates one item and stores its result. It never rejects, so other items are unaffected. */
   async ask({ index, command }: PendingItem): Promise<void> {
     try {
       this.results[index] = await askStore(this.#environment, command, this.#context);

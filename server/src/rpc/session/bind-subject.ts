@@ -41,35 +41,34 @@ import {
 import { policyNameAtLogin, termsOf } from "./terms.js";
 
 /*
- * The half of RotateSession that binds a subject: at login an anonymous session becomes
- * a subject's. `rotate-in-place.ts` is the other half.
+ * The part of RotateSession that assigns a subject to an anonymous session at login.
+ * `rotate-in-place.ts` handles all other rotations.
  *
- * A session id never changes its subject, and a subject's sessions live in the
- * subject's partition, so login makes a new session there and ends the anonymous
- * one with reason REPLACED. Two partitions, two steps, and the process may die
- * between them. Hence this order, and this place for the result:
+ * A session id never changes its subject, and a subject's sessions are stored in the subject's
+ * partition. A login therefore creates a new session there and revokes the anonymous one with
+ * reason REPLACED. That takes two steps in two partitions, and the process may crash between them,
+ * so the order matters:
  *
- *   1. create, with the request record in the *subject's* slot. The secret is
- *      derived from the presented token's and a nonce that the record keeps.
- *   2. replace the anonymous session, once, by that successor and no other.
+ * 1. Create the new session, with the idempotency record in the subject's partition. The new secret
+ *    is derived from the presented token's secret and a nonce stored in that record.
+ * 2. Mark the anonymous session as replaced by this successor. Only one successor can win.
  *
- * A repeat finds the record in step 1, derives the same token from the token it
- * presents, and does step 2 if it is missing; it needs no live anonymous session
- * for that. Between the steps both sessions are alive, which hurts nobody: the
- * new one's token has been handed to nobody. Where step 2 is refused because the
- * anonymous session was revoked in between, or another login won it, the new
- * session is ended again; where it merely expired, nothing is missing.
+ * A retry finds the record from step 1, derives the same token, and runs step 2 if it is missing.
+ * It does not need the anonymous session to be active. Between the steps both sessions are active,
+ * which is harmless because the new token has not been returned yet. If step 2 fails because the
+ * anonymous session was revoked or another login won, the new session is revoked again. If the
+ * anonymous session merely expired, the login succeeds.
  *
- * Step 1 may evict, and nothing brings an evicted session back. So of logins of
- * one anonymous session to one subject only the first creates: it claims the
- * anonymous session in the subject's slot. Another one does step 2 on the first
- * one's behalf, in case that died, and is answered as any late duplicate.
+ * Step 1 may evict other sessions, which cannot be undone. So if several calls log the same
+ * anonymous session in as the same subject, only the first creates a session. It claims the
+ * anonymous session in the subject's partition. A later call runs step 2 on its behalf, in case it
+ * crashed, and gets the same response as any late duplicate.
  *
- * A call whose presented token is no longer valid may create nothing, unless it
- * is the repeat of one whose token was. `isKnown` checks that first.
+ * A call whose token is no longer valid must not create anything, unless it is a retry of a call
+ * whose token was valid. `isKnown` checks for that.
  */
 
-/** The two sessions of a login. */
+/** A login in progress, with the anonymous session that it replaces. */
 interface Login {
   readonly rotation: RequestedRotation;
   readonly anonymous: Session;
@@ -107,13 +106,14 @@ export async function bindSubject(
     return refuse("not-found", undefined);
   }
   const isValid = presented.outcome === "valid";
-  // Only the holder of a token of the session may learn its subject.
+  // This comes after the token check, because only a token holder may learn the session's subject.
   if (anonymous.subject !== "") {
     if (isValid) refuseOtherTerms(login);
     return await rotateInPlace(environment, rotation, context);
   }
   if (!isValid && !(await isKnown(environment, login))) {
-    // A token that is not valid any more installs nothing here. The store tells there if it was stolen.
+    // An invalid token must not create a session. Rotating in place rejects it and lets the store
+    // detect the reuse of a stolen token.
     return await rotateInPlace(environment, rotation, context);
   }
   await environment.rates.admitCreate({
@@ -126,7 +126,7 @@ export async function bindSubject(
   return await logIn(environment, login);
 }
 
-/** Refuses what a session that is bound keeps for life: its subject, its policy and its end. */
+/** Rejects a change to the subject, policy or lifetime of a session that already has a subject. */
 function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
   const { bindSubject, policy, lifetime } = rotation.request;
   const metadata = { session_id: bound.sessionId };
@@ -148,7 +148,7 @@ function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
   }
 }
 
-/** Asks about the presented token without counting it as a use. */
+/** Validates the presented token without touching the session. */
 async function present(
   environment: SessionEnvironment,
   { rotation, anonymous }: Login,
@@ -183,8 +183,8 @@ async function logIn(
       : refuse(replaced.outcome, replaced.end);
   }
   if (result.kind === "superseded") {
-    // The new session has moved on, so its token cannot be handed out; but the anonymous tokens
-    // must die all the same, or a fixed one would outlive the login.
+    // The new session has changed since, so its token cannot be returned. The anonymous session
+    // must still be revoked, or a fixated token would outlive the login.
     await afterFirstEffect(replace(environment, login, result.sessionId));
   }
   const created = refuseUnlessCreated(result);
@@ -214,7 +214,7 @@ async function replace(
   });
 }
 
-/** Ends the new session as the anonymous one was ended. */
+/** Revokes the new session for the same reason that the anonymous session was revoked. */
 async function undo(
   environment: SessionEnvironment,
   { origin }: Login,

@@ -34,16 +34,15 @@ import {
 import { termsOf } from "./terms.js";
 
 /*
- * CreateSession, and the reason that a repeat of it is safe.
+ * CreateSession, and why it is safe to retry.
  *
- * A caller that got no answer does not know if it has a session. It repeats
- * the call with the same request id, perhaps at another replica, perhaps while
- * the first attempt is still on its way and arrives later. Every attempt mints
- * its own id and nonce; the store keeps those of the attempt that came first and
- * hands them to all others. The token is then derived from the caller's own
- * retry secret and that nonce, so that all attempts return the same token
- * although nobody stored it. Whoever does not know the retry secret derives
- * another token, its digest is not the stored one, and the call is refused.
+ * A caller that received no response does not know whether the session exists. It retries with the
+ * same request id, possibly at another authority instance, and possibly before the first attempt
+ * has arrived. Every attempt generates its own session id and nonce. The store keeps those of the
+ * first attempt to arrive and returns them to all others. The token is derived from the caller's
+ * retry secret and that nonce, so all attempts return the same token although it is never stored. A
+ * retry with a different secret derives a token that does not match the stored digest, and is
+ * rejected.
  */
 
 /** The tokens of a new session. */
@@ -52,7 +51,7 @@ interface Issue {
   readonly recoveryToken: string | undefined;
 }
 
-/** Creates a session, or hands a repeat the session of the first attempt. */
+/** Creates a session. An idempotent retry returns the session of the first attempt. */
 export async function createSession(
   environment: SessionEnvironment,
   request: CreateSessionRequest,
@@ -120,7 +119,7 @@ function issueTokens(
   };
 }
 
-/** The first attempt's tokens, or undefined where this caller cannot derive them. */
+/** Derives the first attempt's tokens. Returns undefined without the matching retry secret. */
 function recall(result: Created, retrySecret: Buffer, policy: SessionPolicy): Issue | undefined {
   if (retrySecret.length === 0) {
     return undefined;
@@ -130,7 +129,7 @@ function recall(result: Created, retrySecret: Buffer, policy: SessionPolicy): Is
   return tokenDigest(issue.token) === result.tokenDigest ? issue : undefined;
 }
 
-/** Encodes all that decides the effect. The retry secret does not: it only names the asker. */
+/** Encodes the arguments that determine the effect. The request id and retry secret do not. */
 function argumentsOf(request: CreateSessionRequest): Buffer {
   const deciding: CreateSessionRequest = {
     ...request,

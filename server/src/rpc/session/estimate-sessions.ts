@@ -4,32 +4,31 @@ import type { SessionFilter } from "../../store/commands/find-sessions.js";
 import type { SessionStore } from "../../store/session-store.js";
 
 /*
- * Estimates how many live sessions of a tenant match a filter.
+ * Estimates how many active sessions of a tenant match a filter.
  *
- * The store keeps the number of a tenant's sessions and nothing finer. So some are looked at in
- * each partition, and where that is not all of them, the share of those that match is taken of the
- * tenant's number. Ids are random, and so is the order in which Redis walks over them: what was
- * looked at is a fair sample. Of a tenant that is hard to find among others, none may be in it;
- * then the number is the tenant's, which is never too small.
+ * The store counts sessions only per tenant. So each partition is sampled, and if the scan is
+ * incomplete, the matching fraction is applied to the tenant's total. Session ids are random, and
+ * so is the order of a Redis scan, so the sample is unbiased. If the sample contains none of the
+ * tenant's sessions, the estimate is the tenant's total, which is never too low.
  *
- * It takes a moment and no longer, because a revocation may wait for it.
+ * The scan is time-limited, because a revocation may be waiting for it.
  */
 
-/** The steps in each partition: 8,192 sessions in all, in scripts of a fraction of a millisecond. */
+/** The maximum scan steps per partition: 8,192 sessions overall, in scripts of under 1 ms each. */
 const STEPS_MAX = 16;
 
-/** The time after which no further step is taken, in ms. */
+/** The time budget for the scan, in ms. */
 const COUNT_MS_MAX = 250;
 
 /** The estimate for all partitions. */
 export interface SessionEstimate {
-  /** The number in each partition. */
+  /** The estimated number of matching sessions in each partition. */
   readonly counts: readonly number[];
-  /** True if some sessions were not looked at. */
+  /** True if the counts are extrapolated from a sample. */
   readonly sampled: boolean;
 }
 
-/** The sessions that were looked at in one partition. */
+/** The scan result of one partition. */
 interface Sample {
   readonly read: number;
   readonly matched: number;
@@ -37,7 +36,7 @@ interface Sample {
   readonly isWhole: boolean;
 }
 
-/** Estimates the number of live sessions that match. It rejects where the store is away. */
+/** Estimates the number of matching active sessions. Rejects if the store is unreachable. */
 export async function estimateSessions(
   { store, clock }: { readonly store: Pick<SessionStore, "find">; readonly clock: Clock },
   filter: Omit<SessionFilter, "state">,

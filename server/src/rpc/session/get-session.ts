@@ -41,7 +41,7 @@ export async function getSession(
   };
 }
 
-/** The refusal of a session id that names nothing. */
+/** Creates the error for a session that does not exist or that the caller may not see. */
 export function sessionNotFound(sessionId: string): RpcError {
   return new RpcError(
     "SESSION_NOT_FOUND",

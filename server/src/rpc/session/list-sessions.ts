@@ -8,10 +8,10 @@ import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { LIST_RULES } from "../rules/session-rules.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
-// Clients of gRPC take 4 MB by default. A record adds less than 300 bytes to its facts.
+// gRPC clients accept 4 MB by default. A session adds under 300 bytes to its stored data.
 const PAGE_BYTES_MAX = 3_500_000;
 const RECORD_BYTES = 300;
-/** The length of a page token: an instant and a session id fit. */
+/** The maximum length of a page token, which holds a timestamp and a session id. */
 const PAGE_TOKEN_CHARS_MAX = 64;
 const PAGE_TOKEN = /^(\d{1,16})\.([0-9A-Za-z]{24})$/;
 
@@ -30,7 +30,7 @@ export async function listSessions(
     }),
   );
   return {
-    // A subject has few sessions: an index by device would cost more than it saves.
+    // Filter here, because a subject has too few sessions to justify an index by device.
     sessions: page.records
       .map(sessionOf)
       .filter(({ device }) => request.deviceId === "" || request.deviceId === device?.id),
@@ -38,14 +38,14 @@ export async function listSessions(
   };
 }
 
-/** Cuts a page to the size that clients take; the next page has the other sessions. */
+/** Truncates a page to the size that clients accept. The remaining sessions go on the next page. */
 function cutPage(page: ListPage): ListPage {
   let bytes = 0;
   const first = page.records.findIndex(({ facts }) => {
     bytes += facts.length + RECORD_BYTES;
     return bytes > PAGE_BYTES_MAX;
   });
-  // A session alone is far smaller than a page.
+  // A single session is far smaller than a page, so the first one always fits.
   return first <= 0
     ? page
     : { records: page.records.slice(0, first), next: page.records[first - 1] };
@@ -55,8 +55,7 @@ function formatPageToken(cursor: ListCursor): string {
   return Buffer.from(`${cursor.createdAtMs}.${cursor.sessionId}`).toString("base64url");
 }
 
-// A page token is a place in an index and nothing else. A forged one reads on elsewhere, in the
-// same index.
+// A page token is only a cursor. Forging one merely moves the position in the subject's own index.
 function parsePageToken(text: string): ListCursor | undefined {
   if (text === "") {
     return undefined;

@@ -63,7 +63,7 @@ export async function storeNewSession(
   return await environment.store.create(command, () => call.isAwaited());
 }
 
-/** Counts a session that was created, and those that ended for it. A repeat did neither. */
+/** Updates the counters for a new session and its evictions, unless the call was a retry. */
 export function countCreation(
   { counters }: SessionEnvironment,
   { repeated, surplus, evicted }: Created,
@@ -74,7 +74,7 @@ export function countCreation(
   counters.countEnded("limit-exceeded", surplus + evicted.length);
 }
 
-/** Hands on the creation that happened, now or before; every other result is a failed call. */
+/** Returns the result if this or an earlier attempt created the session, and throws otherwise. */
 export function refuseUnlessCreated(outcome: CreateResult): Created {
   const result = refuseReusedId(outcome);
   switch (result.kind) {
@@ -111,15 +111,15 @@ export function refuseUnlessCreated(outcome: CreateResult): Created {
     // Only a login and an import make a claim, and they handle this result themselves.
     case "claimed":
       throw requestSuperseded(result.sessionId);
-    // Only a recovery is refused so, and answers it itself.
+    // Only a recovery can get this result, and it handles the result itself.
     case "unrecoverable":
       throw internalError();
   }
 }
 
 /**
- * Chooses the partition of a new session. An anonymous one has no subject to hash. Its request id
- * takes the subject's place, so that a repeat comes to the partition where its record is.
+ * Chooses the partition of a new session. An anonymous session has no subject to hash, so its
+ * request id is hashed instead. A retry then reaches the partition with its idempotency record.
  */
 export function partitionFor(request: CreateSessionRequest): number {
   if (request.subject !== "") {
@@ -130,12 +130,12 @@ export function partitionFor(request: CreateSessionRequest): number {
     : (hashParts(request.tenantId, request.requestId)[0] ?? 0) & (PARTITION_COUNT - 1);
 }
 
-/** The fields of a request that are no facts: they say how to create, not what. */
+/** The request fields that control the creation but are not stored as session data. */
 type NoFact = "requestId" | "retrySecret" | "lifetime";
 
 type Unmapped = Exclude<keyof CreateSessionRequest, keyof Facts | NoFact>;
 
-/** `Facts`, unless a request has a field that is neither a fact nor said to be none. */
+/** Causes a compile error if a request field is in neither `Facts` nor `NoFact`. */
 type FactsOfRequest = [Unmapped] extends [never]
   ? NewSession["facts"]
   : { readonly "no fact": Unmapped };

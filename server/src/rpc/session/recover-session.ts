@@ -34,22 +34,23 @@ import {
 } from "./session-environment.js";
 
 /*
- * RecoverSession: a session that ended by idleness alone goes on as a new one, once.
+ * RecoverSession continues a session that expired through inactivity as a new session, once.
  *
- * The store decides, in the step that creates the new session and ends the old one with reason
- * REPLACED. So of many calls at once one wins, and no revocation slips in between. Before it only
- * the facts to copy are read, and those of an ended session change no more.
+ * One atomic store step checks the conditions, creates the new session and revokes the old one with
+ * reason REPLACED. So only one of several concurrent calls wins, and no revocation can slip in
+ * between. The earlier read only fetches the data to copy, which no longer changes once a session
+ * has ended.
  *
- * A token that was spent is answered ROTATED for a while, as a double click is. Later it has been in
- * other hands, and ends the session that it bought: a thief and an owner cannot both go on.
+ * A recovery token that was already used gets ROTATED for a short time, to tolerate a double click.
+ * Later reuse indicates theft and revokes the recovered session, so that a thief and the owner
+ * cannot both continue.
  *
- * The new tokens are derived as in a rotation, from the presented secret and a nonce that the
- * store keeps, so that a repeat is handed the same ones. Nobody who does not hold the recovery
- * token learns anything of the session: to them it does not exist, and they are counted as those
- * are who guess at tokens.
+ * As in a rotation, the new tokens are derived from the presented secret and a stored nonce, so a
+ * retry returns the same tokens. Without the right recovery token, a caller gets NOT_FOUND, and the
+ * call counts towards the rate limit on unknown tokens.
  */
 
-/** A recovery that was asked for, with its token parsed. */
+/** A recovery request with its parsed token. */
 interface RequestedRecovery {
   readonly request: RecoverSessionRequest;
   readonly presented: ParsedToken;
@@ -88,7 +89,7 @@ export async function recoverSession(
   const session = successorOf(environment, recovery, restoredFacts(record, request));
   const result = await storeNewSession(environment, { ...session, audit: context.origin }, context);
   if (result.kind === "unrecoverable") {
-    // Only a refusal that ended a session has an event: a spent token came back.
+    // A rejection has a revision only if a reused recovery token caused a revocation.
     if (result.revision !== undefined) {
       environment.counters.countEvents(1);
       environment.counters.countEnded("token-reuse", 1);
@@ -100,10 +101,10 @@ export async function recoverSession(
   return handOut(environment, recovery, created);
 }
 
-/** Returns the last facts, with the attributes of the version that is asked for and no more of it. */
+/** Returns the latest session data, with only the attributes taken from `restoreVersion`. */
 function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSessionRequest): Session {
   const last = Session.decode(record.facts);
-  // Nothing is created of a revoked one, and the store has to hear of a token that was spent.
+  // A revoked session is not recovered, but the call must reach the store to detect token reuse.
   if (restoreVersion === 0n || record.state === "revoked") return last;
   const kept = [record, ...(record.history ?? [])];
   const restored = kept.find(({ version }) => BigInt(version) === restoreVersion);
@@ -170,7 +171,7 @@ function handOut(
   };
 }
 
-/** Makes the answer that hands out no token. A session that lives has no outcome to refuse with. */
+/** Builds a response without a token. Throws for an active session, which has no such outcome. */
 function refuse(
   { counters }: SessionEnvironment,
   outcome: ValidationOutcome,

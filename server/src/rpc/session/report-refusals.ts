@@ -11,9 +11,10 @@ import { COUNT_RULES, REFUSAL_RULES, REPORT_RULES } from "../rules/refusal-rules
 import type { SessionEnvironment } from "./session-environment.js";
 
 /**
- * Records refusals that a cache found: one entry of the audit trail for each session, with
- * their number, and the metric of all of them; the routine ones are in the metric alone. It
- * touches no session, because a thief must not keep one alive. The reporter's word is all there is: the entry names it, under its own tenant.
+ * Records validations that an SDK rejected from its cache. Binding mismatches get one audit entry
+ * per session, with their count, and all rejections are added to the metric. No session is touched,
+ * because a thief must not keep one alive. The report cannot be verified, so each entry names the
+ * reporting caller and the tenant that it reported for.
  */
 export function reportRefusals(
   environment: SessionEnvironment,

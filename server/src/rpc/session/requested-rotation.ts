@@ -15,18 +15,19 @@ import { requestRecord } from "../calls/idempotent-call.js";
 import { policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
 /*
- * The parts that both halves of RotateSession share.
+ * Code shared by `bind-subject.ts` and `rotate-in-place.ts`, the two paths of RotateSession.
  *
- * A successor's secret is derived from the presented one and a 16-byte nonce that the
- * store keeps with the rotation, so that a second tab, or a repeat, is handed the same
- * successor and the store never holds a secret. The key is the presented token's 43
- * secret characters and never the whole token (token.ts says why).
+ * The new token's secret is derived from the presented secret and a 16-byte nonce that is stored
+ * with the rotation. A second tab or a retry therefore gets the same new token, and the store never
+ * holds a secret. The derivation key is the token's 43 secret characters, never the whole token
+ * (token.ts explains why).
  *
- * The store decides what a trigger permits. Only the facts are read here, before the
- * rotation: a trigger other than PERIODIC may raise them, under a version check.
+ * The store decides what a trigger permits. Before the rotation, the handler only reads the session
+ * data, because a trigger other than PERIODIC may update its authentication fields under a version
+ * check.
  */
 
-/** A rotation that was asked for, with its token parsed. */
+/** A rotation request with its parsed token. */
 export interface RequestedRotation {
   readonly request: RotateSessionRequest;
   readonly trigger: RotationTrigger;
@@ -34,13 +35,13 @@ export interface RequestedRotation {
   readonly presentedDigest: string;
 }
 
-/** The tokens that follow a presented one. */
+/** The tokens that replace a presented token. */
 interface Successor {
   readonly token: string;
   readonly recoveryToken: string;
 }
 
-/** Derives the tokens of `sessionId` that follow the presented one, by the rotation's nonce. */
+/** Derives the new tokens for `sessionId` from the presented secret and the rotation's nonce. */
 export function deriveSuccessor(
   { presented }: Pick<RequestedRotation, "presented">,
   sessionId: string,
@@ -53,7 +54,7 @@ export function deriveSuccessor(
   };
 }
 
-/** Makes the answer that hands out no token. */
+/** Builds a response without a token. */
 export function refuse(
   outcome: ValidationOutcome,
   end: SessionEnd | undefined,
@@ -71,7 +72,7 @@ export function refuse(
   };
 }
 
-/** Raises facts to those that the request gives; the others stay. */
+/** Returns the session with the AAL, AMR and authentication time that the request sets, if any. */
 export function raisedFacts(facts: Session, request: RotateSessionRequest): Session {
   return {
     ...facts,
@@ -81,7 +82,7 @@ export function raisedFacts(facts: Session, request: RotateSessionRequest): Sess
   };
 }
 
-/** Makes the request record of a rotation. Another token or trigger is another rotation. */
+/** Builds a rotation's idempotency record, which is scoped to the token and the trigger. */
 export function rotationRecord({
   request,
   presented,
@@ -104,8 +105,9 @@ export function rotationRecord({
 }
 
 /**
- * Encodes the terms of a new session. There is nothing where there are none, so that a version of
- * before knows the repeat; the brackets keep them apart from a method of authentication.
+ * Encodes the requested policy, lifetime and device. It returns nothing if all are unset, so that
+ * an older server computes the same digest for a retry. The "(terms)" marker cannot be confused
+ * with an AMR value, which has no parentheses.
  */
 function termsEffect({ policy, lifetime, device }: RotateSessionRequest): (string | Buffer)[] {
   const terms = RotateSessionRequest.encode({
@@ -115,7 +117,7 @@ function termsEffect({ policy, lifetime, device }: RotateSessionRequest): (strin
   return terms.length === 0 ? [] : ["(terms)", Buffer.from(terms)];
 }
 
-/** True if sessions of a policy can be recovered. Those of a policy that is gone cannot. */
+/** True if the policy allows recovery. False if the policy is no longer configured. */
 export function allowsRecovery(environment: SessionEnvironment, policyName: string): boolean {
   const policy = environment.policies.get(policyNameOf(policyName));
   return policy !== undefined && policy.recoveryWindowMs > 0;

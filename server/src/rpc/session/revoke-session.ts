@@ -16,13 +16,13 @@ import { REVOKE_RULES } from "../rules/termination-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
-/** A session to end, by its id or by a token of it. */
+/** The session to revoke, identified by its id or by a token. */
 interface Target {
   readonly sessionId: string;
   readonly presentedDigest: string | undefined;
 }
 
-/** Ends one session. */
+/** Revokes one session and waits for the requested propagation level. */
 export async function revokeSession(
   environment: SessionEnvironment,
   request: RevokeSessionRequest,
@@ -70,8 +70,9 @@ export async function revokeSession(
 }
 
 /**
- * Repeats a revocation that found no record, and has caches ask anew about the session (R1). Rejects
- * with RATE_LIMITED where the caller has had too many of these: an OK would promise what is not so.
+ * Repeats a revocation that found no record, this time appending an event that makes caches
+ * revalidate the session (R1). Rejects with RATE_LIMITED if the caller has sent too many of these,
+ * because OK would wrongly promise that no cache still accepts the session.
  */
 async function notifyCaches(
   { store, rates, counters }: SessionEnvironment,

@@ -17,8 +17,8 @@ import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import { internalError, RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
-// Ten sessions a batch: 100,000 of one device. More is a runaway issuer, and the repeat with the
-// same request id goes on where this call stopped.
+// At ten sessions per batch, this covers 100,000 sessions of one device. More than that indicates a
+// runaway issuer. A retry with the same request id continues where the call stopped.
 const DEVICE_BATCHES_MAX = 10_000;
 
 interface Ended {
@@ -27,7 +27,7 @@ interface Ended {
   readonly leaseMaxMs: number;
 }
 
-/** Ends all sessions of a subject by a cutoff, or those of one device one by one. */
+/** Revokes all sessions of a subject with one cutoff, or those of one device individually. */
 export async function revokeSubjectSessions(
   environment: SessionEnvironment,
   request: RevokeSubjectSessionsRequest,
@@ -66,7 +66,7 @@ async function revokeAll(
   }
   let result = refuseReusedId(await revoke(true));
   if (result.kind === "no-sessions") {
-    // Only the store knows, and only what ends nothing has a rate.
+    // Only revocations that match no session are rate limited, and only the store can tell.
     await environment.rates.admitEmptyRevocation(callerKey);
     result = refuseReusedId(await revoke(false));
   }
@@ -115,7 +115,7 @@ async function revokeDevice(
     counted = made.progress.revokedCount;
     progress = made.progress;
     if (made.finished && counted === 0 && ifAny) {
-      // Only the store knows, and only what ends nothing has a rate.
+      // Only revocations that match no session are rate limited, and only the store can tell.
       await environment.rates.admitEmptyRevocation(context.callerKey);
       ifAny = false;
     } else if (made.finished) {

@@ -13,8 +13,8 @@ import { estimateSessions, type SessionEstimate } from "./estimate-sessions.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 /**
- * Ends the sessions of a tenant by one cutoff in each partition, or only counts them. The rules of
- * the request hold.
+ * Revokes a tenant's sessions with one cutoff per partition, or only counts them in a dry run. The
+ * request must already have been validated.
  */
 export async function revokeTenantSessions(
   environment: SessionEnvironment,
@@ -22,7 +22,7 @@ export async function revokeTenantSessions(
   context: CallContext,
 ): Promise<RevokeTenantSessionsResponse> {
   const { tenantId, clientId, createdBefore } = request;
-  // An instant between two milliseconds is after the first.
+  // Round up, so that a session created in the preceding whole millisecond is included.
   const createdBeforeMs = createdBefore && ceilMillis(createdBefore);
   if (request.dryRun) {
     const { counts, sampled } = await estimate(environment, request);
@@ -34,7 +34,7 @@ export async function revokeTenantSessions(
       sampled,
     };
   }
-  // The store knows the number of all of them.
+  // The store knows the tenant's total, so only a filtered revocation needs an estimate.
   const isNarrow = clientId !== "" || createdBefore !== undefined;
   const expected = isNarrow ? await estimateIfPossible(environment, request) : undefined;
   const cut = await cutEverywhere(environment.store, {
@@ -72,7 +72,7 @@ async function estimate(
   });
 }
 
-/** Counts what will end. A store that does not answer a search may well take a revocation. */
+/** Estimates the count but ignores failures, which must not prevent the revocation. */
 async function estimateIfPossible(
   environment: SessionEnvironment,
   request: RevokeTenantSessionsRequest,

@@ -22,12 +22,12 @@ import {
 import { CONFLICT_ATTEMPTS_MAX, type SessionEnvironment } from "./session-environment.js";
 import { versionConflict } from "./update-session.js";
 
-/** A rotation's result once it is not tried again. */
+/** The final result of a rotation, after any retries for version conflicts. */
 type SettledRotation = Exclude<RotateResult, { kind: "version-conflict" | "request-id-reused" }>;
 
 /**
- * Rotates a session that keeps its id: the half of RotateSession without a new subject, of
- * which `bind-subject.ts` is the other.
+ * Replaces a session's token and keeps its id. `bind-subject.ts` handles rotations that assign a
+ * subject.
  */
 export async function rotateInPlace(
   environment: SessionEnvironment,
@@ -54,7 +54,7 @@ async function rotate(
   const eventId = randomBase62(22);
   const precondition = preconditionOf(context.caller, rotation.request);
   for (let attempt = 1; ; attempt += 1) {
-    // It may have waited for its turn.
+    // The deadline may have passed while the call waited for other changes to this session.
     context.check();
     const raised = raises(rotation.request)
       ? await raise(environment, rotation, precondition)
@@ -116,8 +116,8 @@ function toCommand(
     trigger: rotation.trigger,
     successorDigest: tokenDigest(successor.token),
     nonce: parts.nonce.toString("hex"),
-    // Only the record, after the rotation, tells if the policy allows recovery. The digest of a
-    // token that is never handed out opens nothing.
+    // Always store a recovery digest, because the policy is known only after the rotation. If the
+    // policy forbids recovery, the token is never returned, so its digest is harmless.
     recoveryDigest: tokenDigest(successor.recoveryToken),
     raised: parts.raised,
     request: rotationRecord(rotation),
@@ -135,7 +135,7 @@ function respond(
       if (result.nonce === nonce) environment.counters.countEvents(1);
       return handOut(environment, rotation, result);
     case "refused":
-      // Only a refusal that ended the session has an event: its token was used again.
+      // A rejection has a revision only if token reuse caused the session to be revoked.
       if (result.revision !== undefined) {
         environment.counters.countEvents(1);
         environment.counters.countEnded("token-reuse", 1);

@@ -10,8 +10,8 @@ import { rotateInPlace } from "./rotate-in-place.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 /**
- * Replaces a token. In a session that keeps its subject that is done in place; where the
- * request names a subject, by a new session that is bound to it.
+ * Replaces a session's token. If the request sets `bind_subject` for an anonymous session, a new
+ * session is created for that subject. Otherwise the session keeps its id.
  */
 export async function rotateSession(
   environment: SessionEnvironment,

@@ -15,69 +15,72 @@ import { RpcError } from "../wire/status.js";
 
 /** The counters of the session service. */
 interface SessionCounters {
-  /** An answer to ValidateSession, or to one item of a batch. */
+  /** Counts the outcome of a ValidateSession call or of one batch item. */
   countOutcome(outcome: ValidationOutcome): void;
-  /** Refusals that caches found and reported. */
+  /** Counts validations that SDKs rejected from their caches and then reported. */
   countCacheRefusals(outcome: ValidationOutcome, refusals: number): void;
   countCreated(): void;
   countEvents(events: number): void;
-  /** Sessions that a call ended. Where many end at once, as many as the store estimates. */
+  /** Counts revoked sessions. For a bulk revocation, the number is the store's estimate. */
   countEnded(reason: RevocationReason, sessions: number): void;
-  /** An answer to RecoverSession. */
+  /** Counts the outcome of a RecoverSession call. */
   countRecovery(outcome: ValidationOutcome): void;
 }
 
 /** The session that a request named. */
 type RequestedSession = Pick<ValidateCommand, "tenantId" | "sessionId">;
 
-/** The objects that every handler of the session service works with. */
+/** The dependencies of the session service's handlers. */
 export interface SessionEnvironment {
-  /** Takes and shows facts in plain, but for those of a validation: `encrypting-store.ts`. */
+  /**
+   * Accepts and returns decrypted session data, except that validation results stay encrypted (see
+   * `encrypting-store.ts`).
+   */
   readonly store: SessionStore;
   readonly clock: Clock;
-  /** Policies by name; the shipped ones are always among them. */
+  /** The policies by name, always including the built-in ones. */
   readonly policies: ReadonlyMap<string, SessionPolicy>;
   /** The names that no new attribute may have. */
   readonly deniedAttributes: DeniedNames;
-  /** The keys of attributes in the store. */
+  /** The keys that encrypt attributes in the store. */
   readonly keyring: Keyring;
-  /** The bounds that hold now, also in an incident. */
+  /** The current staleness bound and restrictions, which incident mode can tighten. */
   readonly incidents: IncidentBoard;
   readonly counters: SessionCounters;
   readonly log: Log;
   readonly rates: RateLimits;
-  /** Waits until revocations have gone as far as their callers ask. */
+  /** Waits until a revocation reaches the requested propagation level. */
   readonly waits: RevocationWaits;
   /**
-   * Changes that read a session, then write it under a version check, by session id. One at a
-   * time in this replica, they conflict with those of other replicas only.
+   * Serializes read-modify-write changes per session id within this authority instance, so that
+   * version conflicts arise only between instances.
    */
   readonly turns: Turns;
-  /** Told of a token that was presented from elsewhere than its session is bound to (S-31). */
+  /** Called when a token fails its session's binding check (S-31). */
   readonly onMismatch: (origin: AuditOrigin, asked: RequestedSession) => void;
-  /** Told of the same where a cache found it, with the reason for the entry. */
+  /** Called when an SDK reports a failed binding check. `reason` goes into the audit entry. */
   readonly onReported: (origin: AuditOrigin, asked: RequestedSession, reason: string) => void;
-  /** Finds the rules of a tenant; undefined where only those of all tenants hold. */
+  /** Returns a tenant's own rules, or undefined if only the defaults apply. */
   tenantRules(tenantId: string): TenantRules | undefined;
 }
 
-/** The most attempts at a change that others keep overtaking. */
+/** The maximum number of attempts at a change that keeps hitting version conflicts. */
 export const CONFLICT_ATTEMPTS_MAX = 10;
 
-/** The name of the policy that is meant: the default's where none is named. */
+/** Returns the given policy name, or the default policy's name if it is empty. */
 export function policyNameOf(named: string): string {
   return named === "" ? DEFAULT_POLICY_NAME : named;
 }
 
-/** A policy that is asked for, and the tenant it is for. */
+/** A requested policy name and the tenant that wants to use it. */
 interface PolicyChoice {
   readonly tenantId: string;
   readonly name: string;
 }
 
 /**
- * Finds the policy of a name; refuses where the tenant has none of that name. A policy
- * that only others may use is refused in the same words.
+ * Looks up a policy for a tenant, or throws UNKNOWN_POLICY. The error is the same whether the
+ * policy does not exist or is reserved for other tenants.
  */
 export function policyFor(
   environment: SessionEnvironment,
@@ -99,7 +102,7 @@ export function policyFor(
   return policy;
 }
 
-/** Throws while an incident stops the creation of sessions. Nothing was applied. */
+/** Throws OVERLOADED while incident mode has paused session creation. */
 export function refuseWhileStopped({ incidents }: SessionEnvironment): void {
   const stoppedForMs = incidents.creationStoppedForMs;
   if (stoppedForMs > 0) {
@@ -114,5 +117,5 @@ export function refuseWhileStopped({ incidents }: SessionEnvironment): void {
   }
 }
 
-// An incident may be over before its end.
+// Cap the retry delay, because an operator may end incident mode early.
 const INCIDENT_RETRY_MS_MAX = 30_000;

@@ -35,7 +35,7 @@ type HotMethod = "validateSession" | "batchValidateSessions";
 /** The methods whose handlers are in `rpc/migration`. */
 export type MigrationMethod = "importSessions" | "exchangeSession" | "revokeImportedSession";
 
-/** The contract's methods, of which the two hot ones answer in bytes. */
+/** The service's handlers. The two validation methods return already encoded responses. */
 type SessionHandlers = Pick<
   Required<SessionServiceServer>,
   Exclude<keyof SessionServiceService, HotMethod | MigrationMethod>
@@ -50,7 +50,7 @@ type SessionHandlers = Pick<
   >;
 };
 
-/** The generated service definition, except that a response in bytes passes through. */
+/** The generated service definition, changed to pass encoded responses through. */
 export const sessionServiceDefinition = {
   ...SessionServiceService,
   validateSession: {
@@ -67,7 +67,7 @@ export const sessionServiceDefinition = {
   },
 };
 
-/** Makes the handlers of `SessionService`. Each method is one row; its file does the work. */
+/** Creates the handlers of `SessionService`. Each delegates to the file named after its method. */
 export function createSessionService(
   environment: SessionEnvironment,
   calls: CallEnvironment,

@@ -14,21 +14,20 @@ import { invalidField } from "../rules/field-rules.js";
 import { policyFor, policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
 /**
- * The time that a creation may take until the store dates it: the deadline of a call of the SDK. A
- * session ends by so much before the instant that its request names, and never after it.
+ * The time allowed for a creation to reach the store, which equals the SDK's call deadline. It is
+ * subtracted from `not_after`, so a session may expire this much early, but not late.
  */
 export const CREATION_ALLOWANCE_MS = 1000;
 
-/** The parts of a request for a new session that decide about its terms. `policy` is not empty. */
+/** The request fields that determine a new session's policy. `policy` must not be empty. */
 type RequestedTerms = Pick<
   CreateSessionRequest,
   "tenantId" | "policy" | "lifetime" | "aal" | "amr" | "authenticatedAt"
 >;
 
 /**
- * Finds the terms of a new session: its policy, with the shorter life that its request asks for.
- * Refuses where the tenant has no such policy, or the policy asks for a stronger or fresher
- * authentication.
+ * Returns the policy for a new session, with the timeouts shortened as requested. Throws if the
+ * tenant has no such policy, or if the policy requires a stronger or more recent authentication.
  */
 export function termsOf(environment: SessionEnvironment, asked: RequestedTerms): SessionPolicy {
   const policy = policyFor(environment, { tenantId: asked.tenantId, name: asked.policy });
@@ -38,8 +37,8 @@ export function termsOf(environment: SessionEnvironment, asked: RequestedTerms):
 }
 
 /**
- * Names the policy of the session that a login makes: the one that the login asks for, or the one
- * that the anonymous session's policy has for logins, or that policy itself.
+ * Chooses the policy name for a session created at login. In order of precedence, it is the
+ * requested policy, the `login_policy` of the anonymous session's policy, or that policy itself.
  */
 export function policyNameAtLogin(
   environment: SessionEnvironment,
@@ -80,8 +79,8 @@ function refuseWeakAuthentication(
 }
 
 /**
- * Shortens the timeouts of a policy. The store is told how much is left until an instant and not the
- * instant: its time may be ahead of the clocks of all others.
+ * Shortens a policy's timeouts. `notAfter` is passed to the store as a remaining duration rather
+ * than a timestamp, because the store's time may be ahead of every other clock.
  */
 function shorten(
   policy: SessionPolicy,

@@ -14,8 +14,8 @@ interface Group {
 }
 
 /**
- * Records uses that caches answered. Fails as a whole where a partition is away;
- * a repeat does no harm, because only the latest use of a session counts.
+ * Records activity that SDKs served from their caches. The whole call fails if a partition is
+ * unreachable. A retry is harmless, because only a session's latest activity matters.
  */
 export async function touchSessions(
   environment: SessionEnvironment,
@@ -49,7 +49,7 @@ function groupByPartition(request: TouchSessionsRequest): Map<number, Group> {
       sessionId: item.sessionId,
       tenantId: item.tenantId === "" ? undefined : item.tenantId,
       tokenDigest: item.tokenSha256.toString("hex"),
-      // Rounded up: a use is never dated later than it was, so idle never ends late.
+      // Round up, so that activity is never dated too late and the idle timeout never overruns.
       idleForMs: item.idleFor === undefined ? 0 : ceilMillis(item.idleFor),
     });
     groups.set(partition, group);

@@ -24,13 +24,13 @@ import {
   type SessionEnvironment,
 } from "./session-environment.js";
 
-/** A version that no session has. */
+/** A version that never matches. It forces a conflict unless the call is an idempotent retry. */
 const NO_VERSION = 0;
 
 /**
- * Changes attributes: read, change, write under a version check, and again where
- * another change got in between. A caller that names the version it knows is not
- * helped that way: it decided on the facts of that version.
+ * Updates attributes with optimistic locking: it reads the session, writes under a version check,
+ * and retries on a conflict. It does not retry if the request has `expected_version`, because the
+ * caller based its change on that version.
  */
 export async function updateSession(
   environment: SessionEnvironment,
@@ -39,7 +39,7 @@ export async function updateSession(
 ): Promise<UpdateSessionResponse> {
   enforceRules(UPDATE_RULES, given);
   refuseDeniedNames("set", given.set, environment.deniedAttributes);
-  // Under either name it is the same session, and a repeat the same call.
+  // Normalize the two id fields, so that a retry matches whichever one it uses.
   const sessionId = given.sessionId === "" ? given.ownedSessionId : given.sessionId;
   const request = { ...given, sessionId };
   const attempt = { caller: context.callerKey, tenantId: request.tenantId };
@@ -84,7 +84,7 @@ async function change(
   }
 }
 
-/** The refusal of a change that others kept overtaking, or that was decided on an old version. */
+/** Creates the error for a wrong `expected_version` or for repeated concurrent changes. */
 export function versionConflict(version: number): RpcError {
   return new RpcError(
     "VERSION_CONFLICT",
@@ -117,16 +117,17 @@ function toCommand(
   };
 }
 
-// The new facts are made from the record that was read, so they may replace only facts of that
-// version. At another version than expected, the store is asked all the same, for a repeat.
+// The new data is derived from the record that was read, so it may replace only that version. On a
+// version mismatch the store is still called, because the call may be a retry that already
+// succeeded.
 function isExpected({ expectedVersion }: UpdateSessionRequest, record: SessionRecord): boolean {
   return expectedVersion === undefined || expectedVersion === BigInt(record.version);
 }
 
-/** Makes the facts after the change; undefined where they are the same. */
+/** Returns the encoded session data after the change, or undefined if nothing changes. */
 function changedFacts(request: UpdateSessionRequest, stored: Buffer): Buffer | undefined {
   const facts = Session.decode(stored);
-  // Decrypted facts have their fields in another order.
+  // Re-encode for the comparison, because decryption changes the order of the fields.
   const before = encodeFacts(facts);
   for (const key of request.remove) facts.attributes.delete(key);
   for (const [key, value] of request.set) facts.attributes.set(key, value);

@@ -21,7 +21,7 @@ import {
 } from "../wire/validate-reply.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
-/** Answers one token with an encoded `ValidateSessionResponse`. */
+/** Validates one token and returns an encoded `ValidateSessionResponse`. */
 export async function validateSession(
   environment: SessionEnvironment,
   request: ValidateSessionRequest,
@@ -38,15 +38,15 @@ export async function validateSession(
   return await askStore(environment, command, context);
 }
 
-/** Asks the store about one token, counts what it says and encodes the response. */
+/** Validates one token in the store, counts the outcome and encodes the response. */
 export async function askStore(
   environment: SessionEnvironment,
   command: ValidateCommand,
   context: Pick<CallContext, "callerKey" | "origin">,
 ): Promise<Buffer> {
   const reply = await environment.store.validate(command);
-  // A followed session that is gone is no guess: it names no secret, and the connections of a
-  // service that was away would use up what its users may miss.
+  // A missing followed session does not count as a guess, because the request has no secret. Also,
+  // after an outage a service's open connections would use up its quota of unknown tokens.
   if (reply.outcome === "not-found" && command.tokenFamily === undefined) {
     await environment.rates.countMiss({ caller: context.callerKey, sessionId: command.sessionId });
   }
@@ -55,8 +55,9 @@ export async function askStore(
 }
 
 /**
- * Finds the tenant of a session among some; undefined: among all. It is for good, so the read
- * need not be one step with the validation. Empty, which no session has, where there is none.
+ * Returns the session's tenant if it is in `tenantIds` (undefined means any tenant). Otherwise it
+ * returns an empty string, which matches no session. A session's tenant never changes, so this read
+ * need not be atomic with the validation.
  */
 async function findTenant(
   environment: SessionEnvironment,
@@ -70,8 +71,8 @@ async function findTenant(
 }
 
 /**
- * Makes the store's command for a request; undefined where the text is no token. Its
- * shape and checksum alone tell, before any I/O (S-03).
+ * Builds the store command for a request. Returns undefined if the token has the wrong format or
+ * checksum, so a malformed token causes no I/O (S-03).
  */
 export function readValidate(request: ValidateSessionRequest): ValidateCommand | undefined {
   enforceRules(VALIDATE_RULES, request);
@@ -91,7 +92,7 @@ export function readValidate(request: ValidateSessionRequest): ValidateCommand |
   );
 }
 
-/** Counts the store's answer and encodes it as a response. */
+/** Counts the validation outcome and encodes the response. */
 function answer(
   environment: SessionEnvironment,
   command: ValidateCommand,
@@ -111,7 +112,7 @@ function answer(
   });
 }
 
-/** Decrypts the attributes that an answer shows. A follower is shown none. */
+/** Decrypts the attributes for the response. A response for a followed session has none. */
 function withOpenFacts(
   { keyring }: SessionEnvironment,
   command: ValidateCommand,
@@ -122,7 +123,7 @@ function withOpenFacts(
   return record === reply.record ? reply : { ...reply, record };
 }
 
-/** Counts a text that is no token and encodes the response to it. */
+/** Counts a malformed token and encodes the response. */
 export function answerMalformed(environment: SessionEnvironment): Buffer {
   environment.counters.countOutcome("malformed");
   return encodeMalformedReply(environment.incidents.maxStalenessMs);
@@ -134,7 +135,7 @@ function toCommand(
 ): ValidateCommand {
   const { binding, requirements, minRevision } = request;
   requirePartition("min_revision", minRevision, presented.sessionId);
-  // Field by field: spreading takes longer than all the rest of a validation here.
+  // Copy each field explicitly, because a spread would take longer than the rest of this handler.
   return {
     sessionId: presented.sessionId,
     tokenDigest: presented.tokenDigest,
@@ -158,7 +159,7 @@ function toCommand(
   };
 }
 
-/** Revisions of two partitions order nothing, so one of another partition has no meaning. */
+/** Rejects a revision from another partition, which cannot be compared with the session's. */
 function requirePartition(
   field: string,
   revision: WireRevision | undefined,

@@ -3,26 +3,27 @@ import type { Duration } from "@coatcheck/proto";
 import { millisToDuration } from "../../codec/convert.js";
 
 /*
- * Computes the time after which no cache accepts what was revoked.
+ * Computes how long a cache may still accept a revoked session.
  *
- * Once the store has a revocation, every validation that starts afterwards says no. A cache
- * may still say yes until its lease runs out, at most `leaseMaxMs` later by its own clock.
- * That is the largest staleness bound that was ever granted, as the revoking script read
- * it. The cache's clock and ours may each be wrong by 500 ppm.
+ * Once the store has a revocation, every validation that reaches the store rejects the session. A
+ * cache may still accept it until its lease expires, at most `leaseMaxMs` later by the cache's
+ * clock. That value is the largest staleness bound ever granted, as read by the revoking script.
+ * The cache's clock and the authority's may each drift by 500 ppm.
  *
- * A primary of the store that was replaced, and cannot know it, may still serve a replica of ours
- * that is cut off with it. Until it stops, that replica hears of nothing and grants leases.
+ * After a failover, the old Redis primary may not know that it was replaced, and may still serve an
+ * authority instance on its side of a network partition. Until the old primary stops, that instance
+ * sees no new revocations and keeps granting leases. `replacedForMs` accounts for this.
  */
 
 /** The greatest clock-rate error of either side (ρ in docs/protocol/leases.md). */
 const CLOCK_RATE_ERROR = 0.0005;
 
-/** Returns the time after which no cache accepts what was revoked, in whole ms, rounded up. */
+/** Returns how long a cache may still accept a revoked session, rounded up to whole ms. */
 export function effectiveWithinMs(leaseMaxMs: number, replacedForMs: number): number {
   return Math.ceil(leaseMaxMs * (1 + 2 * CLOCK_RATE_ERROR) + replacedForMs);
 }
 
-/** Puts the time into a response. Undefined: nothing bounds it. */
+/** Converts the time for a response. Returns undefined if the time is unbounded. */
 export function toEffectiveWithin(ms: number): Duration | undefined {
   return ms === Infinity ? undefined : millisToDuration(Math.ceil(ms));
 }

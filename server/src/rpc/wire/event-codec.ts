@@ -25,14 +25,12 @@ import type { Coverage } from "../../watch/tail/tenant-filter.js";
 import type { EventRange, ResetReason, WatchCodec } from "../../watch/tail/watch-codec.js";
 
 /*
- * Encodes what the watch tells its clients.
+ * Encodes the responses of WatchRevocations and SyncRevocations.
  *
- * An event is encoded when it arrives, once, and copied into every message that
- * carries it. That works because `events` has the same field number in
- * `RevocationBatch` and in `SyncRevocationsResponse`: the encoded event begins
- * with the tag and the length it has in both, and a message is the
- * concatenation of its fields. The test of this file decodes what it makes with
- * the generated code, so a change of the numbers cannot go unseen.
+ * Each event is encoded once, when it arrives, and its bytes are copied into every message that
+ * carries it. This works because a protobuf message is the concatenation of its fields, and
+ * `events` has the same field number in `RevocationBatch` and `SyncRevocationsResponse`. This
+ * file's tests decode the output with the generated code, so they catch a changed field number.
  */
 
 const EVENTS_FIELD = 2;
@@ -45,7 +43,7 @@ const RESET_REASONS: Readonly<Record<ResetReason, WireResetReason>> = {
   "history-forked": WireResetReason.HISTORY_FORKED,
 };
 
-/** Encodes the messages of the watch as the contract has them. */
+/** Encodes the messages of the watch stream as protobuf. */
 export const eventCodec: WatchCodec = {
   encodeEvent: (event) =>
     WireEvent.encode(toWireEvent(event), new BinaryWriter().uint32(tag(EVENTS_FIELD)).fork())
@@ -78,7 +76,7 @@ export const eventCodec: WatchCodec = {
     }),
 };
 
-/** Makes a codec whose Opened tells the bound of the moment: an incident may have lowered it. */
+/** Creates a codec whose Opened message has the current bound, which incident mode may lower. */
 export function codecGranting(maxStalenessMs: () => number): WatchCodec {
   return {
     ...eventCodec,
@@ -86,7 +84,7 @@ export function codecGranting(maxStalenessMs: () => number): WatchCodec {
   };
 }
 
-/** Encodes the answer to a Sync. Its events are copied and not encoded again. */
+/** Encodes a Sync response. Its events are already encoded and are only copied. */
 export function encodeSyncAnswer(
   answer: SyncAnswer,
   grant: {
@@ -110,7 +108,7 @@ export function encodeSyncAnswer(
   return Buffer.concat([rest, ...answer.events]);
 }
 
-/** Converts an event to the wire. */
+/** Converts an event to its protobuf message. */
 export function toWireEvent(event: RevocationEvent): WireEvent {
   return {
     revision: toWireRevision(event.revision),
@@ -167,7 +165,7 @@ function encodeBatch(fields: readonly Uint8Array[]): Uint8Array {
   return Buffer.concat([head, ...fields], head.length + length);
 }
 
-/** Strips a batch of its tag, which is one byte, and its length, whose last byte is below 0x80. */
+/** Removes a batch's one-byte tag and its varint length, whose last byte is below 0x80. */
 function fieldsOf(batch: Uint8Array): Uint8Array {
   return batch.subarray(batch.findIndex((byte, index) => index > 0 && byte < 0x80) + 1);
 }

@@ -1,14 +1,14 @@
-/** An HTTP/2 stream, as far as it is used. */
+/** The members of an HTTP/2 stream that the server uses. */
 export interface Transport {
   readonly closed: boolean;
   readonly destroyed: boolean;
-  /** The connection. When it reaches its age grpc-js closes it: it takes no new streams. */
+  /** The connection. grpc-js closes it at its maximum age, after which it takes no new streams. */
   readonly session?: object | undefined;
   close(code: number): void;
   once(event: "close", listener: () => void): void;
 }
 
-/** A layer of a call of grpc-js. Its fields are read by name: `Reflect.get` is slow for each call. */
+/** A layer of a grpc-js call. Its fields are declared, as `Reflect.get` is too slow per call. */
 interface Layer {
   readonly call?: Layer;
   readonly nextCall?: Layer;
@@ -16,12 +16,12 @@ interface Layer {
 }
 
 /**
- * Finds the HTTP/2 stream under a call.
+ * Finds the HTTP/2 stream underneath a call.
  *
- * grpc-js gives a server no way to reset a stream or to tell one connection from another,
- * so this looks into its private fields. Where the stream is not found, it is not reset and
- * not told that its connection has reached its age: it stays until the connection ends.
- * `test/rpc/watch-backpressure.test.ts` and `connection-age.test.ts` notice.
+ * grpc-js has no server API to reset a stream or to identify its connection, so this reads private
+ * fields. If they change and the stream is not found, a stuck stream is not reset, and a stream on
+ * an aged connection is not asked to reconnect. It then stays open until the connection ends.
+ * `test/rpc/watch-backpressure.test.ts` and `connection-age.test.ts` detect that.
  */
 export function transportOf(call: object): Transport | undefined {
   let layer = (call as Layer).call;
@@ -32,7 +32,7 @@ export function transportOf(call: object): Transport | undefined {
   return undefined;
 }
 
-/** True if properties can be read of the value. */
+/** True if the value is a non-null object. */
 export function isObject(value: unknown): value is object {
   return typeof value === "object" && value !== null;
 }

@@ -9,7 +9,7 @@ interface CauseFields {
   readonly reasonUser: string;
 }
 
-/** Reads the cause of a revocation. The rules have checked its numbers. */
+/** Reads the cause of a revocation. The request rules have already checked its enum values. */
 export function causeOf(fields: CauseFields): RevocationCause {
   return {
     reason: fromWireReason(fields.reason) ?? "unspecified",
@@ -19,7 +19,7 @@ export function causeOf(fields: CauseFields): RevocationCause {
   };
 }
 
-/** Returns the cause as text, for the digest of what decides a call's effect. */
+/** Returns the cause as strings, for the arguments digest in the idempotency record. */
 export function causeEffect(fields: CauseFields): string[] {
   return [
     String(toWireReason(causeOf(fields).reason)),

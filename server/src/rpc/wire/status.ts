@@ -18,31 +18,30 @@ import {
 } from "../../store/store-error.js";
 
 /*
- * Turns errors into gRPC statuses. Nothing else does.
+ * The only module that converts errors to gRPC statuses.
  *
- * A caller can act on three things: the code (is a retry any use), the reason
- * (what exactly, from the closed enum of the contract) and whether the call was
- * applied. All three travel as `google.rpc.Status` in the trailer
- * `grpc-status-details-bin`, where every gRPC library looks for them. The
- * sentence is for people.
+ * A caller can act on three things: the code (whether a retry can help), the reason (the exact
+ * cause, from the `ErrorReason` enum) and whether the call was applied, which the reason implies.
+ * They are sent as a `google.rpc.Status` in the standard trailer `grpc-status-details-bin`. The
+ * message is for humans.
  *
- * The text of an error of the store or of the runtime never goes on the wire: a driver's
- * message names hosts, keys and arguments. An error that is not recognised here becomes
- * INTERNAL with one fixed sentence, and the caller of `toRpcError` logs it (S-44).
+ * The message of a store or runtime error is never sent, because it can contain hosts, keys and
+ * arguments. An unrecognized error becomes INTERNAL with a fixed message, and the caller of
+ * `toRpcError` logs it (S-44).
  */
 
-/** The machine-readable cause of a failed call, as `ErrorInfo.reason` has it. */
+/** The machine-readable cause of a failed call, sent as `ErrorInfo.reason`. */
 type ErrorReasonName = Exclude<keyof typeof ErrorReason, "UNSPECIFIED">;
 
-/** The details of a failed call that its caller is told beyond the reason. */
+/** The error details that the caller receives in addition to the reason. */
 interface RpcErrorDetails {
-  /** Values for machines: ids, field names and bounds. Never a token. */
+  /** Machine-readable values such as ids, field names and limits. Never a token. */
   readonly metadata?: Readonly<Record<string, string>>;
   /** The time that the caller should wait before it tries again, in ms. */
   readonly retryAfterMs?: number;
 }
 
-/** A failed call as the caller will see it. The message goes on the wire. */
+/** An error that is safe to send to the caller, including its message. */
 export class RpcError extends Error {
   override readonly name = "RpcError";
   readonly code: GrpcCode;
@@ -63,7 +62,7 @@ const ERROR_DOMAIN = "coatcheck";
 /** The trailer that carries `google.rpc.Status`. */
 const STATUS_DETAILS_TRAILER = "grpc-status-details-bin";
 
-// A lost store connection is tried again within this time, so that asking sooner is no use.
+// A lost store connection is retried within this time, so an earlier retry would not help.
 const STORE_RETRY_MS = 100;
 
 const CODES: Readonly<Record<ErrorReasonName, GrpcCode>> = {
@@ -100,7 +99,7 @@ const CODES: Readonly<Record<ErrorReasonName, GrpcCode>> = {
   SESSION_STILL_LIVE: GrpcCode.FAILED_PRECONDITION,
 };
 
-/** The error of a call that was never started, because nobody waits for it any more. */
+/** The error for a call that was not processed because it was cancelled or had expired. */
 export class NotStartedError extends RpcError {
   override readonly code: GrpcCode;
 
@@ -115,7 +114,7 @@ export class NotStartedError extends RpcError {
   }
 }
 
-/** Turns a thrown value into what the caller may see. Unknown errors become INTERNAL. */
+/** Converts a thrown value to an error that is safe to send. Unknown errors become INTERNAL. */
 export function toRpcError(error: unknown): RpcError {
   if (error instanceof RpcError) {
     return error;
@@ -189,7 +188,7 @@ function storeOutcomeUnknown(): RpcError {
   );
 }
 
-/** Makes the error that grpc-js sends: code, sentence, and the details in the trailer. */
+/** Builds the error that grpc-js sends, with the code, the message and the details trailer. */
 export function toServiceError(error: RpcError): ServiceError {
   const metadata = new Metadata();
   metadata.set(STATUS_DETAILS_TRAILER, Buffer.from(Status.encode(toRpcStatus(error)).finish()));
@@ -200,7 +199,7 @@ export function toServiceError(error: RpcError): ServiceError {
   });
 }
 
-/** Makes the message that a batch carries for an item that failed alone. */
+/** Builds the `google.rpc.Status` for the details trailer or for a failed batch item. */
 export function toRpcStatus(error: RpcError): RpcStatus {
   const info = ErrorInfo.create({
     reason: error.reason,

@@ -13,28 +13,26 @@ import type { ValidateReply } from "../../store/commands/validate-session.js";
 import { putVarint, varintBytes } from "./varint.js";
 
 /*
- * Encodes the answer to a validation.
+ * Encodes the response to a validation.
  *
- * More than half of a validation's cost would be decoding a session from the
- * store and encoding it again for the wire, unchanged. So the store keeps the
- * facts of a session as the bytes they will be sent as, and a reply is put
- * together by copying: the head of field 2, the facts, and behind them, still
- * inside field 2, the few fields that a touch changes. Protobuf merges fields of
- * a message in the order they come, so a reader sees one session. Measured:
- * throughput times 1.3 to 2.0.
+ * Decoding a stored session and encoding it again unchanged would be more than half of a
+ * validation's cost. The store therefore holds the session data (`facts`) in wire format, and the
+ * response is assembled by copying: the tag and length of field 2, the stored bytes, and then,
+ * still inside field 2, the few fields that a touch changes. Protobuf merges repeated occurrences
+ * in order, so the client decodes one session. This was measured at 1.3 to 2.0 times the
+ * throughput.
  *
- * Only VALID answers are spliced. The others carry no session, are rare, and go
- * through the generated encoder; the tests compare the two byte by byte after
- * decoding.
+ * Only VALID responses are assembled this way. The others are rare, carry no session and use the
+ * generated encoder. The tests check that both ways decode to the same message.
  */
 
-/** The terms that the deployment adds to every answer. */
+/** The caching terms that are added to every response. */
 interface ReplyTerms {
   /** The staleness bound L, in ms. */
   readonly maxStalenessMs: number;
   /**
-   * True if the answer may be kept. It may not where the request brought an audience,
-   * a binding or requirements: that verdict answers this request alone (S-18).
+   * True if the client may cache the response. It may not if the request had an audience, a binding
+   * or requirements, because the result then applies to that request only (S-18).
    */
   readonly cacheable: boolean;
 }
@@ -63,19 +61,19 @@ const ABSOLUTE_EXPIRES_AT = 0x4a;
 const UPDATED_AT = 0x52;
 const VERSION = 0x58;
 
-// Tags inside Timestamp, Duration and Revision, which are alike.
+// Tags inside Timestamp, Duration and Revision, which have the same field layout.
 const FIRST = 0x08;
 const SECOND = 0x10;
 const THIRD = 0x18;
 
 /**
- * Enough for everything but the facts: 5 timestamps of at most 19 bytes, state
- * and version, 3 revisions of at most 24, 3 durations, 3 scalars and 3 warnings
- * of at most 12 bytes are below 375.
+ * The buffer size for all fields except the stored session data. 5 timestamps of at most 19 bytes,
+ * state and version, 3 revisions of at most 24, 3 durations, 3 scalars and 3 warnings of at most 12
+ * bytes total less than 375.
  */
 const SCRATCH_BYTES = 512;
 
-/** Encodes the store's answer as a `ValidateSessionResponse`. */
+/** Encodes the store's result as a `ValidateSessionResponse`. */
 export function encodeValidateReply(reply: ValidateReply, terms: ReplyTerms): Buffer {
   return reply.outcome === "valid" && reply.record !== undefined
     ? spliceValid(reply, reply.record, terms)
@@ -83,8 +81,8 @@ export function encodeValidateReply(reply: ValidateReply, terms: ReplyTerms): Bu
 }
 
 /**
- * Encodes the answer about a followed session: never the session itself, and never to be
- * kept, because it answers no token.
+ * Encodes the response for a followed session. It omits the session and is never cacheable, because
+ * the request presented no token.
  */
 export function encodeFollowedReply(reply: ValidateReply, maxStalenessMs: number): Buffer {
   const { record, tokenFamily, recoverableForMs } = reply;
@@ -101,7 +99,7 @@ export function encodeFollowedReply(reply: ValidateReply, maxStalenessMs: number
   return encode(response);
 }
 
-/** Encodes the answer to a text that is no token. The store was not asked. */
+/** Encodes the response to a malformed token, which needs no store lookup. */
 export function encodeMalformedReply(maxStalenessMs: number): Buffer {
   const response = ValidateSessionResponse.create({
     outcome: toWireOutcome("malformed"),
@@ -110,7 +108,7 @@ export function encodeMalformedReply(maxStalenessMs: number): Buffer {
   return encode(response);
 }
 
-/** Computes the milliseconds for which the answer stays true if nothing happens. */
+/** Returns how long the result stays true if the session does not change, in ms. */
 export function validForMs(record: SessionRecord, graceLeftMs: number | undefined): number {
   const idleLeftMs =
     record.idleTimeoutMs === 0
@@ -120,7 +118,7 @@ export function validForMs(record: SessionRecord, graceLeftMs: number | undefine
   return Math.max(0, Math.min(idleLeftMs, absoluteLeftMs, graceLeftMs ?? Infinity));
 }
 
-/** The outcome, its end and the terms: what an answer without a session has. */
+/** Builds a response without a session: the outcome, how the session ended and caching terms. */
 function refusalOf(reply: ValidateReply, maxStalenessMs: number): ValidateSessionResponse {
   return ValidateSessionResponse.create({
     outcome: toWireOutcome(reply.outcome),
@@ -174,7 +172,7 @@ function writeTail(reply: ValidateReply, record: SessionRecord, terms: ReplyTerm
     scratch.varint(SUPERSEDED, 1);
   }
   if (reply.authenticatedAtMs !== undefined) {
-    // The issuer's clock may be ahead by the skew that create allows.
+    // The issuer's clock may be ahead by as much skew as CreateSession allows.
     scratch.millis(AUTHENTICATION_AGE, Math.max(0, record.nowMs - reply.authenticatedAtMs));
   }
   if (terms.cacheable) {
@@ -187,7 +185,7 @@ function writeTail(reply: ValidateReply, record: SessionRecord, terms: ReplyTerm
   if (reply.tokenFamily !== undefined) scratch.revision(TOKEN_FAMILY, reply.tokenFamily);
 }
 
-/** Writes small fields into one reused buffer. Nothing in it outlives a reply. */
+/** Writes small fields into a shared buffer, which is overwritten for the next response. */
 class ScratchWriter {
   readonly bytes = Buffer.alloc(SCRATCH_BYTES);
   at = 0;
@@ -201,7 +199,7 @@ class ScratchWriter {
     this.at = putVarint(this.bytes, this.at + 1, value);
   }
 
-  /** A Timestamp or a Duration: both are seconds and nanoseconds. */
+  /** Writes a Timestamp or a Duration. Both consist of seconds and nanoseconds. */
   millis(tag: number, millis: number): void {
     const lengthAt = this.#open(tag);
     const { seconds, nanos } = splitMillis(millis);
@@ -218,7 +216,7 @@ class ScratchWriter {
     this.#close(lengthAt);
   }
 
-  /** ASCII below 128 bytes. */
+  /** Writes an ASCII string that is shorter than 128 bytes. */
   text(tag: number, value: string): void {
     const lengthAt = this.#open(tag);
     this.at += this.bytes.write(value, this.at, "latin1");

@@ -1,9 +1,10 @@
-/** Writes a whole number from 0 to 2^53 as a varint of protobuf, and returns the offset behind it. */
+/** Writes an integer from 0 to 2^53 as a protobuf varint and returns the offset after it. */
 export function putVarint(bytes: Buffer, start: number, value: number): number {
   let at = start;
   let rest = value;
   while (rest > 127) {
-    // The lowest bits survive the cut to 32, a shift would not. And `%` of a large number is slow.
+    // `&` is safe above 32 bits because it needs only the low bits, but a shift is not, so divide
+    // instead. `%` would be slow for large numbers.
     bytes[at] = (rest & 127) | 128;
     rest = Math.floor(rest / 128);
     at += 1;
@@ -12,7 +13,7 @@ export function putVarint(bytes: Buffer, start: number, value: number): number {
   return at + 1;
 }
 
-/** Computes the bytes that `putVarint` writes. */
+/** Returns the number of bytes that `putVarint` writes for a value. */
 export function varintBytes(value: number): number {
   let bytes = 1;
   for (let rest = value; rest > 127; rest = Math.floor(rest / 128)) bytes += 1;

@@ -16,30 +16,30 @@ import {
 } from "./stream-state.js";
 
 /*
- * Decides the next message of a stream: a pure function of the state of the stream, the tails as
- * they are in memory, and the instant. It changes none of them and waits for nothing.
+ * Chooses a stream's next message. It is a pure function of the stream's state, the in-memory log
+ * tails and the current time.
  *
- * The order of messages is the promise that clients rely on:
+ * Clients rely on this order of messages:
  *
  * 1. Opened is the first message.
- * 2. GoAway goes before everything else.
- * 3. Reset goes before anything that speaks of its partition, and so before all the rest.
- * 4. Progress goes before news, or a partition that never rests would keep the others waiting.
- * 5. News comes from one partition after another, so that a busy one does not hold up the rest.
- *    A message takes that of as many partitions as fit (P-97).
+ * 2. GoAway takes priority over everything else.
+ * 3. Reset must precede any other message about its partition, so it comes next.
+ * 4. Progress precedes new events, or one busy partition would delay progress for the others.
+ * 5. Events are taken from the partitions in round-robin order, so that a busy one does not hold up
+ *    the rest. A message holds the events of as many partitions as fit (P-97).
  *
- * Ranges of one partition join without a hole (I6), revisions only grow (I5), and nothing that the
- * client was told is said again (I7): every range starts at the `announced` of its cursor.
+ * Every range starts at its cursor's `announced` revision. So a partition's ranges have no gaps
+ * (I6), revisions only increase (I5), and nothing is sent twice (I7).
  *
- * The caller, `Watcher` or a test, first applies `changes` with `changeCursors`. For each cursor
- * among them that is `reading` it then starts a read of the log, which ends with `finishReading`.
- * A message it writes between `startWriting` and `finishWriting`.
+ * The caller, `Watcher` or a test, first applies `changes` with `changeCursors`. For each changed
+ * cursor that is `reading`, it starts a log read and calls `finishReading` when that ends. It
+ * writes a message between `startWriting` and `finishWriting`.
  */
 
-/** The tail of one partition, as far as a stream looks at it. `PartitionTail` is one. */
+/** The members of `PartitionTail` that a stream needs. */
 export interface TailView {
   readonly ring: RingView;
-  /** The next stretch of the log, from memory. */
+  /** Returns the next range of the log from memory. */
   frame(request: FrameRequest): FrameAnswer;
 }
 
@@ -47,9 +47,9 @@ export interface TailView {
  * The next step of a stream.
  *
  * - `say`: write this message.
- * - `wait`: there is nothing to say before `untilMs`, unless there are new events.
+ * - `wait`: there is nothing to send before `untilMs`, unless new events arrive.
  *
- * `changes` are the cursors that moved on the way, in either case.
+ * In both cases, `changes` lists the cursors to update.
  */
 export type NextStep =
   | {
@@ -65,7 +65,7 @@ export type NextStep =
 
 const NO_CHANGES: readonly CursorChange[] = [];
 
-/** Decides the next step of the stream. `tails` are in the order of partitions. */
+/** Chooses the stream's next step. `tails` is indexed by partition. */
 export function nextMessage(
   state: StreamState,
   tails: readonly TailView[],
@@ -95,7 +95,7 @@ function goaway({ departure }: StreamState): StreamMessage | undefined {
   return departure.kind === "asking" ? { kind: "goaway", withinMs: departure.withinMs } : undefined;
 }
 
-/** One Reset for all partitions that have the reason of the first. */
+/** Builds one Reset for all pending partitions that share the first one's reason. */
 function reset(cursors: readonly PartitionCursor[]): StreamMessage | undefined {
   const first = cursors.find((cursor) => cursor.kind === "reset");
   if (first === undefined) {
@@ -117,7 +117,7 @@ function progress(cursors: readonly PartitionCursor[]): StreamMessage {
   };
 }
 
-/** Looks at one partition after another, until the message is full. */
+/** Collects events from the partitions in round-robin order until the message is full. */
 function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: number): NextStep {
   const changes: CursorChange[] = [];
   const parts: BatchPart[] = [];
@@ -146,7 +146,7 @@ function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: numbe
     : afterLooking(state, { changes, readAtMs, nowMs });
 }
 
-/** The step where no partition has events: nothing was said of those that changed on the way. */
+/** Chooses the step if there are no events. A changed cursor may still need a Reset or Progress. */
 function afterLooking(
   state: StreamState,
   found: {
@@ -170,7 +170,7 @@ function afterLooking(
   return { kind: "wait", untilMs: Math.min(state.progressAtMs, found.readAtMs), changes };
 }
 
-/** True if there is nothing to look at. It costs next to nothing, for most partitions are. */
+/** True if the partition needs no scan. Most partitions do not, so this check must be cheap. */
 function isAtRest(cursor: PartitionCursor, { ring }: TailView): boolean {
   switch (cursor.kind) {
     case "absent":
@@ -183,7 +183,7 @@ function isAtRest(cursor: PartitionCursor, { ring }: TailView): boolean {
   }
 }
 
-/** A partition as it was found: with events for the client, or with an instant to read it at. */
+/** The result of scanning a partition: its cursor, and either events or a time to retry a read. */
 interface PartitionScan {
   readonly cursor: PartitionCursor;
   readonly batch?: BatchPart;
@@ -207,7 +207,7 @@ function scanPartition(
   return joined.kind === "following" ? continueScan(joined, tail, environment) : { cursor: joined };
 }
 
-/** Goes on past what the filter takes out. */
+/** Advances past filtered-out events until there is something to send, read or wait for. */
 function continueScan(
   cursor: FollowingCursor,
   tail: TailView,

@@ -1,7 +1,7 @@
 import { compareRevisions } from "../../session/revision.js";
 import type { EventRange, WatchCodec } from "../tail/watch-codec.js";
 
-/** Wraps a codec, so that streams which say the same one after another share one encoding. */
+/** Wraps a codec so that identical consecutive messages for different streams are encoded once. */
 export function sharingCodec(codec: WatchCodec): WatchCodec {
   return {
     ...codec,

@@ -2,11 +2,11 @@ import { plannedEndMs, type StreamState } from "./stream-state.js";
 import type { CloseCause } from "./watcher-state.js";
 
 /*
- * The instants at which a stream ends or is asked to reconnect, whatever there is to say. Like
- * `next-message.ts`, this reads the state and changes nothing.
+ * Computes the deadlines at which a stream is closed or asked to reconnect, regardless of pending
+ * messages. Like `next-message.ts`, this only reads the state.
  */
 
-/** The next of these instants; Infinity where there is none. */
+/** Returns the stream's earliest deadline, or Infinity if it has none. */
 export function nextDeadlineMs(state: StreamState): number {
   const { departure } = state;
   return Math.min(
@@ -16,7 +16,7 @@ export function nextDeadlineMs(state: StreamState): number {
   );
 }
 
-/** The deadline that has passed: the cause to close for, or `aged` where the client has to reconnect. */
+/** Returns the close cause of an expired deadline, or `aged` if the client must reconnect. */
 export function passedDeadline(state: StreamState, nowMs: number): CloseCause | "aged" | undefined {
   const { departure } = state;
   if (plannedEndMs(departure) <= nowMs) {
@@ -31,12 +31,12 @@ export function passedDeadline(state: StreamState, nowMs: number): CloseCause | 
   return departure.kind === "staying" && departure.ageAtMs <= nowMs ? "aged" : undefined;
 }
 
-/** The client has not read a message for L. */
+/** Returns the time at which the pending write will have been blocked for L. */
 function slowAtMs({ phase, maxStalenessMs }: StreamState): number {
   return phase.kind === "writing" ? phase.sinceMs + maxStalenessMs : Infinity;
 }
 
-/** The client has been ahead of this replica for L. */
+/** Returns the time at which the client will have been ahead of this authority instance for L. */
 function behindAtMs({ cursors, maxStalenessMs }: StreamState): number {
   let sinceMs = Infinity;
   for (const cursor of cursors) {

@@ -4,12 +4,12 @@ import type { EventRange, ResetReason } from "../tail/watch-codec.js";
 /**
  * One message of a stream, before it is encoded.
  *
- * - `opened`: the first message. The stream starts at these places.
- * - `batch`: the next events of one partition or more. They are encoded already, once
- *   for all streams at the same place.
- * - `progress`: the stretches that hold no event for this client, one for each partition.
- * - `reset`: partitions that could not be resumed, all for the same reason. They go on at `at`.
- * - `goaway`: the client shall open another stream within `withinMs`.
+ * - `opened`: the first message, with the revisions at which the stream starts.
+ * - `batch`: the next events of one or more partitions. They are already encoded, once for all
+ *   streams at the same revision.
+ * - `progress`: for each partition, a range that has no events for this client.
+ * - `reset`: partitions that could not be resumed, all for one reason. They continue at `at`.
+ * - `goaway`: asks the client to open a new stream within `withinMs`.
  */
 export type StreamMessage =
   | { readonly kind: "opened"; readonly position: readonly Revision[] }

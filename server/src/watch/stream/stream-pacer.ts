@@ -1,21 +1,22 @@
 import type { Clock } from "../../base/clock.js";
 
 /*
- * Shares the event loop between the streams of a replica and everything else (P-97).
+ * Shares the event loop between the watch streams and all other work (P-97).
  *
- * News wakes every stream. If a thousand wrote in one turn of the loop, no byte would leave before
- * the last had written, and Syncs and validations would wait as long. So some go on in each turn,
- * and the others queue. A stream chooses its message when it leaves the queue, so that the message
- * has all news up to then. This is all the coalescing there is: nothing waits for a clock.
+ * A new event wakes every stream. If a thousand streams wrote in one turn of the event loop, no
+ * bytes would be sent until the last had written, and Syncs and validations would wait just as
+ * long. So only some streams run in each turn, and the others queue. A stream builds its message
+ * when it leaves the queue, so the message includes all events up to then. This is the only
+ * coalescing; no timer delays a message.
  */
 
-/** The turns of the event loop within which all streams are served, however many there are. */
+/** All streams are served within this many turns of the event loop, however many there are. */
 const ROUND_TURNS_MAX = 16;
 
-/** The streams that go on for each ms that the last turn took: a flood of calls starves none. */
+/** Streams served per ms that the last turn took, so that a flood of calls cannot starve them. */
 const STREAMS_PER_MS = 4;
 
-/** Lets a share of the streams go on in each turn of the event loop, in the order of their asking. */
+/** Lets a limited number of streams run in each turn of the event loop, in FIFO order. */
 export class StreamPacer {
   readonly #clock: Clock;
   readonly #perTurnMin: number;
@@ -25,14 +26,14 @@ export class StreamPacer {
   #admitted = 0;
   #turnAtMs = 0;
 
-  /** @param perTurnMin the streams that may go on in one turn, however few there are in all. */
+  /** @param perTurnMin the lower bound on the number of streams that may run in one turn. */
   constructor(clock: Clock, perTurnMin: number, countStreams: () => number) {
     this.#clock = clock;
     this.#perTurnMin = perTurnMin;
     this.#countStreams = countStreams;
   }
 
-  /** Returns undefined where a stream may go on at once, else the promise of its turn. */
+  /** Returns undefined if the stream may run now, or a promise that resolves when it may. */
   admit(): Promise<void> | undefined {
     if (this.#waiting.length === 0 && this.#admitted < this.#perTurn()) {
       this.#count();

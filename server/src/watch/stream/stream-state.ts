@@ -7,40 +7,41 @@ import type { StreamMessage } from "./stream-message.js";
 import type { CloseCause } from "./watcher-state.js";
 
 /*
- * The record that a replica keeps of one stream, and each change that it goes through.
+ * The server-side state of one stream, and its transitions.
  *
- * It is plain data without a timer, a promise or a socket, and every instant is passed in. The
- * functions here change it in place: thousands of streams hear of every event, and a copy for
- * each would cost more than the message. `next-message.ts` and `stream-deadlines.ts` only read it.
+ * The state is plain data without timers, promises or sockets, and the current time is always
+ * passed in. These functions mutate it in place, because thousands of streams process every event,
+ * and copying each state would cost more than the message. `next-message.ts` and
+ * `stream-deadlines.ts` only read it.
  *
- * All three are driven by `Watcher`, which adds the clock, the transport and the store. A test
- * that plays a stream without them calls the same functions in the same order.
+ * `Watcher` drives all three modules and adds the clock, the transport and the store. A test that
+ * simulates a stream calls the same functions in the same order.
  */
 
 /**
- * The place of a stream in one partition.
+ * A stream's cursor in one partition.
  *
- * - `absent`: the partition is not followed yet. It is joined at `named` once the tail has
- *   reached that, or, where nothing was named, at the head of the tail once there is one. The
- *   client has been ahead of the tail since `aheadSinceMs`.
- * - `following`: the client has been told everything up to `announced`, and the log was looked at
- *   up to `scanned`. They differ where events were filtered out; the range of the next batch or
- *   Progress covers the difference. A read of the log failed where `readAfterMs` is given, and
- *   there is no other before that instant.
- * - `reading`: the same, but the events after `scanned` have left the ring and are being read
- *   from the log.
- * - `reset`: it cannot be resumed and goes on at `at`. The client has to be told first.
+ * - `absent`: the stream does not follow the partition yet. It joins at the client's revision,
+ *   `named`, once the tail has reached it. Without one, it joins at the tail's head once that is
+ *   known. `aheadSinceMs` is when the client was first found to be ahead of the tail.
+ * - `following`: the client has been sent everything up to `announced`, and the log has been
+ *   scanned up to `scanned`. They differ if events were filtered out, and the range of the next
+ *   batch or Progress covers the difference. After a failed log read, `readAfterMs` is the earliest
+ *   time for a retry.
+ * - `reading`: like `following`, but the events after `scanned` are no longer in the ring buffer
+ *   and are being read from the store.
+ * - `reset`: the cursor cannot be resumed and continues at `at` once the client has been notified.
  */
 export type PartitionCursor = AbsentCursor | FollowingCursor | ReadingCursor | ResetCursor;
 
-/** A partition that is not followed yet. */
+/** The cursor of a partition that the stream has not joined yet. */
 interface AbsentCursor {
   readonly kind: "absent";
   readonly named: Revision | undefined;
   readonly aheadSinceMs: number | undefined;
 }
 
-/** A partition that is followed. */
+/** The cursor of a partition that the stream follows. */
 export interface FollowingCursor {
   readonly kind: "following";
   readonly announced: Revision;
@@ -48,14 +49,14 @@ export interface FollowingCursor {
   readonly readAfterMs: number | undefined;
 }
 
-/** A partition that is followed, and waits for a read of the log. */
+/** The cursor of a followed partition that is waiting for a log read. */
 interface ReadingCursor {
   readonly kind: "reading";
   readonly announced: Revision;
   readonly scanned: Revision;
 }
 
-/** A partition that goes on elsewhere, of which the client has not been told. */
+/** The cursor of a partition for which a Reset still has to be sent. */
 interface ResetCursor {
   readonly kind: "reset";
   readonly at: Revision;
@@ -63,12 +64,12 @@ interface ResetCursor {
 }
 
 /**
- * The phase of a stream. There is at most one message under way.
+ * The phase of a stream. At most one message is in flight.
  *
- * - `opening`: Opened is still to be said.
- * - `ready`: the transport has taken everything that was said.
- * - `writing`: the transport has not taken `message` since `sinceMs`.
- * - `closed`: nothing more is said.
+ * - `opening`: Opened has not been sent yet.
+ * - `ready`: the transport has accepted all messages so far.
+ * - `writing`: `message` has been waiting for the transport since `sinceMs`.
+ * - `closed`: nothing more will be sent.
  */
 type StreamPhase =
   | { readonly kind: "opening" }
@@ -77,29 +78,29 @@ type StreamPhase =
   | { readonly kind: "closed"; readonly cause: CloseCause };
 
 /**
- * The way of a stream towards its planned end.
+ * A stream's progress towards a graceful close.
  *
- * - `staying`: the client is asked to reconnect at `ageAtMs`.
- * - `asking`: the client has to be told to reconnect within `withinMs`.
- * - `leaving`: it was told; the stream ends at `endsAtMs`, as it does while asking.
+ * - `staying`: no close is planned. The client will be asked to reconnect at `ageAtMs`.
+ * - `asking`: a GoAway with `withinMs` still has to be sent. The stream closes at `endsAtMs`.
+ * - `leaving`: the GoAway has been sent. The stream closes at `endsAtMs`.
  */
 type Departure =
   | { readonly kind: "staying"; readonly ageAtMs: number }
   | { readonly kind: "asking"; readonly withinMs: number; readonly endsAtMs: number }
   | { readonly kind: "leaving"; readonly endsAtMs: number };
 
-/** One stream, as plain data. Instants are of the monotonic clock, in ms. */
+/** The state of one stream. Times are in ms on the monotonic clock. */
 export interface StreamState {
   readonly filter: TenantFilter;
   /** The staleness bound L in ms. */
   readonly maxStalenessMs: number;
-  /** One for each partition, by its number. */
+  /** The cursors, indexed by partition. */
   readonly cursors: PartitionCursor[];
   phase: StreamPhase;
   departure: Departure;
-  /** The instant from which Progress is due. */
+  /** The time at which the next Progress message is due. */
   progressAtMs: number;
-  /** The partition that is looked at first for new events. */
+  /** The partition to scan first for new events. */
   turn: number;
 }
 
@@ -109,10 +110,10 @@ export interface CursorChange {
   readonly cursor: PartitionCursor;
 }
 
-/** The events of one partition that are in memory, or undefined before the first pull. */
+/** A partition's ring buffer of recent events, or undefined before the first pull. */
 export type RingView = Pick<EventRing, "head" | "locate"> | undefined;
 
-// After a read of the log failed. As long as the timer of the tail: sooner is no use.
+// The retry delay after a failed log read. It equals the default pull interval.
 const READ_RETRY_MS = 100;
 
 /** Creates the state of a stream that follows no partition yet. */
@@ -120,7 +121,7 @@ export function createStreamState(start: {
   readonly filter: TenantFilter;
   readonly position: ReadonlyMap<number, Revision>;
   readonly maxStalenessMs: number;
-  /** The instant at which the client is asked to reconnect. */
+  /** The time at which the client will be asked to reconnect. */
   readonly ageAtMs: number;
 }): StreamState {
   return {
@@ -138,7 +139,7 @@ export function createStreamState(start: {
   };
 }
 
-/** Lists the places that the client has been told, for each partition it follows. */
+/** Returns the client's position: the last revision announced in each followed partition. */
 export function announcedPosition(cursors: readonly PartitionCursor[]): readonly Revision[] {
   return cursors.flatMap((cursor) => {
     switch (cursor.kind) {
@@ -153,7 +154,7 @@ export function announcedPosition(cursors: readonly PartitionCursor[]): readonly
   });
 }
 
-/** Follows the partition from now on if its tail has reached the place where it is joined. */
+/** Starts following a partition if its tail has reached the client's revision. */
 export function joinTail(
   cursor: AbsentCursor,
   ring: RingView,
@@ -169,7 +170,7 @@ export function joinTail(
   return { kind: "following", announced: at, scanned: at, readAfterMs: undefined };
 }
 
-/** Replaces cursors. A partition that was joined makes Progress due at once. */
+/** Applies cursor changes. Joining a partition makes a Progress message due immediately. */
 export function changeCursors(
   state: StreamState,
   changes: readonly CursorChange[],
@@ -183,7 +184,7 @@ export function changeCursors(
   }
 }
 
-/** True if a change makes the stream follow a partition that it did not follow. */
+/** True if any of the changes joins a new partition. */
 export function hasJoined(
   cursors: readonly PartitionCursor[],
   changes: readonly CursorChange[],
@@ -193,7 +194,7 @@ export function hasJoined(
   );
 }
 
-/** Joins the partitions whose heads were read for Opened. The others are joined on the way. */
+/** Joins the partitions whose heads were read in time for Opened. The others join later. */
 export function joinAtStart(
   state: StreamState,
   rings: ReadonlyMap<number, RingView>,
@@ -208,12 +209,12 @@ export function joinAtStart(
   putOffProgress(state, nowMs);
 }
 
-/** Hands the message to the transport. */
+/** Records that a message has been passed to the transport. */
 export function startWriting(state: StreamState, message: StreamMessage, nowMs: number): void {
   state.phase = { kind: "writing", sinceMs: nowMs, message };
 }
 
-/** Notes that the transport has taken the message under way: the client has been told. */
+/** Records that the transport has accepted the pending message, and advances the cursors. */
 export function finishWriting(state: StreamState, nowMs: number): void {
   const { phase } = state;
   if (phase.kind !== "writing") {
@@ -248,7 +249,7 @@ export function finishWriting(state: StreamState, nowMs: number): void {
   }
 }
 
-/** Notes the end of a read of the log. After one that failed the next has to wait. */
+/** Records that a log read has ended. If it failed, the next read is delayed. */
 export function finishReading(
   state: StreamState,
   partition: number,
@@ -263,8 +264,8 @@ export function finishReading(
 }
 
 /**
- * Plans the end of the stream in `withinMs`, of which the client has to be told. False if it
- * is closed or ends sooner anyway.
+ * Schedules a GoAway and the close of the stream in `withinMs`. Returns false if the stream is
+ * already closed or will close sooner.
  */
 export function askToReconnect(state: StreamState, withinMs: number, nowMs: number): boolean {
   const endsAtMs = nowMs + withinMs;
@@ -275,7 +276,7 @@ export function askToReconnect(state: StreamState, withinMs: number, nowMs: numb
   return true;
 }
 
-/** Closes the stream. False if it was closed before: only the first cause counts. */
+/** Closes the stream. Returns false if it was already closed, and keeps the first cause. */
 export function closeStream(state: StreamState, cause: CloseCause): boolean {
   if (state.phase.kind === "closed") {
     return false;
@@ -284,19 +285,19 @@ export function closeStream(state: StreamState, cause: CloseCause): boolean {
   return true;
 }
 
-/** The instant at which the stream ends; Infinity where none is planned. */
+/** Returns the time of the stream's planned close, or Infinity if none is planned. */
 export function plannedEndMs(departure: Departure): number {
   return departure.kind === "staying" ? Infinity : departure.endsAtMs;
 }
 
 const READY: StreamPhase = { kind: "ready" };
 
-// A quarter of L, so that Progress comes at least every L/3 however late a timer runs.
+// Use L/4, to leave a margin for late timers within the promised Progress interval of L/3.
 function putOffProgress(state: StreamState, nowMs: number): void {
   state.progressAtMs = nowMs + state.maxStalenessMs / 4;
 }
 
-/** The client has been told everything up to `through`, and nothing after it was looked at. */
+/** Moves both `announced` and `scanned` of a partition's cursor to `through`. */
 function markAnnounced(state: StreamState, through: Revision): void {
   const cursor = state.cursors[through.partition];
   state.cursors[through.partition] =

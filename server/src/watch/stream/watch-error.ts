@@ -1,9 +1,9 @@
-/** The replica holds as many streams as it may. */
+/** The authority instance has reached its limit of watch streams. */
 export class TooManyWatchersError extends Error {
   override readonly name = "TooManyWatchersError";
 }
 
-/** The replica is shutting down and takes no new streams. */
+/** The authority instance is shutting down and accepts no new streams. */
 export class WatchDrainingError extends Error {
   override readonly name = "WatchDrainingError";
 }

@@ -1,17 +1,16 @@
-/** One stream of one client, which takes the messages of a watcher. */
+/** The output side of one client's watch stream. */
 export interface WatchSink {
   /**
-   * True if the connection under the stream has reached its age. It takes no
-   * new streams, and ends this one soon.
+   * True if the stream's connection has reached its maximum age. It accepts no new streams and will
+   * close this one soon.
    */
   readonly isRetiring: boolean;
   /**
-   * Hands over one message. True once the transport has taken it, which it does
-   * only as fast as the client reads; false where the stream has ended or was
-   * released. Never rejects. A second message is not handed over before the
-   * first is settled.
+   * Writes one message. Resolves with true once the transport has accepted it, which depends on how
+   * fast the client reads, or with false if the stream has ended or was released. It never rejects.
+   * Do not write again before the previous write has resolved.
    */
   write(message: Uint8Array): Promise<boolean>;
-  /** Settles a pending write, and every later one, with false. */
+  /** Resolves the pending write and all later writes with false. */
   release(): void;
 }

@@ -14,31 +14,31 @@ import { Watcher, type WatcherEnvironment } from "./watcher.js";
 
 /** One watcher, as operators see it. */
 interface WatcherSummary {
-  /** The place in the order in which watchers of this replica opened. */
+  /** The watcher's sequence number, in order of opening on this authority instance. */
   readonly number: number;
   readonly identity: WatcherIdentity;
   readonly state: WatcherState;
   /** The time since it opened, in ms. */
   readonly ageMs: number;
-  /** The last revision that the client was told of, for each partition. */
+  /** The last revision sent to the client in each partition. */
   readonly position: readonly Revision[];
-  /** The number of events it has still to be told, in the generations that it shares with the tail. */
+  /** The number of events not yet sent, counting only partitions in the current generation. */
   readonly lagEvents: number;
 }
 
-/** The counts of watchers since this replica started. */
+/** Watcher counters since this authority instance started. */
 interface WatcherCounters {
   opened: number;
-  /** The streams that found the replica full. */
+  /** The number of streams rejected because of `watchersMax`. */
   refused: number;
   readonly closed: Record<CloseCause, number>;
 }
 
-// Successive multiples of the golden ratio, modulo 1, are spread more evenly than random
-// numbers: streams that opened together do not reach their age together.
+// Successive multiples of the golden ratio, modulo 1, are spread more evenly than random numbers.
+// They are used as jitter, so that streams that opened together do not reconnect together.
 const GOLDEN_RATIO = 0.618_033_988_75;
 
-/** Holds the watchers of a replica, so that their number is bounded and all can be drained. */
+/** Tracks an authority instance's watchers, to limit their number and drain them at shutdown. */
 export class WatcherRegistry {
   readonly counters: WatcherCounters = {
     opened: 0,
@@ -96,14 +96,16 @@ export class WatcherRegistry {
     }
   }
 
-  /** True if an instance has a stream open here; `key` is its `instanceKey`. */
+  /**
+   * True if the SDK client with this `instanceKey` has an open stream on this authority instance.
+   */
   isStreaming(key: string): boolean {
     return this.#streaming.has(key);
   }
 
   /**
-   * Takes no new watchers, asks all to reconnect within the time, and resolves
-   * when the last one has gone: at the end of that time they are ended.
+   * Stops accepting watchers and asks the open ones to reconnect. Resolves when all have closed.
+   * Those still open after `reconnectWithinMs` are closed by the server.
    */
   async drain(reconnectWithinMs: number): Promise<void> {
     this.#isDraining = true;
@@ -117,7 +119,7 @@ export class WatcherRegistry {
     }
   }
 
-  /** Takes no new watchers and ends all at once. */
+  /** Stops accepting watchers and closes the open ones immediately. */
   close(): void {
     this.#isDraining = true;
     for (const watcher of this.#watchers.keys()) {

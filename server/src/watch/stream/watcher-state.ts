@@ -4,11 +4,11 @@ import type { TenantFilter } from "../tail/tenant-filter.js";
 /**
  * The state of a watcher, as operators see it.
  *
- * - `catching-up`: a partition is behind the ring and is read from the log.
- * - `live`: it has been handed everything it may see, or is about to be.
- * - `lagging`: the transport has not taken the last message since `sinceMs`.
- *   After L of that it is cut.
- * - `closed`: it has ended for `cause`.
+ * - `catching-up`: some events are no longer in the ring buffer and are being read from the store.
+ * - `live`: the client has been sent all of its events, or is about to be.
+ * - `lagging`: a message has been waiting for the transport since `sinceMs`. The stream is closed
+ *   if that lasts for L.
+ * - `closed`: the stream has ended because of `cause`.
  */
 export type WatcherState =
   | { readonly state: "catching-up" }
@@ -17,25 +17,25 @@ export type WatcherState =
   | { readonly state: "closed"; readonly cause: CloseCause };
 
 /**
- * The cause for which a watcher ended.
+ * Why a watcher was closed.
  *
- * - `ended`: the client hung up or the connection broke.
- * - `drained`: the replica shuts down, or the stream reached its age.
+ * - `ended`: the client cancelled the stream or the connection broke.
+ * - `drained`: the authority instance is shutting down, or the stream reached its maximum age.
  * - `too-slow`: the client did not read for L.
- * - `behind`: the client has been ahead of this replica for L.
+ * - `behind`: this authority instance was behind the client's position for L.
  */
 export type CloseCause = "ended" | "drained" | "too-slow" | "behind";
 
-/** The names by which operators know a client. */
+/** The names that identify an SDK client to operators. */
 export interface WatcherIdentity {
-  /** The configured caller that it is an instance of. The other names are what it says itself. */
+  /** The authenticated caller. The other fields are self-reported by the client. */
   readonly caller: string;
   readonly clientName: string;
   readonly instanceId: string;
   readonly sdkVersion: string;
 }
 
-/** Makes the key of an instance: equal for the same instance of the same caller only. */
+/** Returns a key that identifies an SDK client. Clients of different callers never share one. */
 export function instanceKey(identity: WatcherIdentity): string {
   const { caller, clientName, instanceId, sdkVersion } = identity;
   return JSON.stringify([caller, clientName, instanceId, sdkVersion]);

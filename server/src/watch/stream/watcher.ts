@@ -27,26 +27,24 @@ import type { WatchSink } from "./watch-sink.js";
 import type { CloseCause, WatcherIdentity, WatcherState, WatchStart } from "./watcher-state.js";
 
 /*
- * Serves one subscriber of the log.
+ * Serves one subscriber of the revocation log.
  *
- * The obvious way is a queue for each watcher, filled as events commit. A queue
- * must be bounded, and then a full one has to drop events or end the stream,
- * and a thousand clients that stopped reading hold a thousand queues. Here a
- * watcher is a cursor for each partition and nothing else. It takes the next
- * message from what all watchers share, hands it to the transport, and moves
- * its cursor when the transport has taken it. There is at most one message
- * under way, so a client that does not read costs its cursors and one
- * message (I16), and after L without progress it is cut.
+ * A queue per watcher would have to be bounded, so it would have to drop events or end the stream
+ * when full, and a thousand stalled clients would hold a thousand queues. Instead, a watcher is
+ * only a cursor per partition. It takes its next message from data that all watchers share, and
+ * advances its cursors once the transport has accepted the message. At most one message is in
+ * flight, so a client that stops reading costs only its cursors and one message (I16). It is
+ * disconnected after L without progress.
  *
- * A cursor that has left the ring is read from the log, where the resume table
- * decides whether it goes on or is reset. Such reads never make the other
- * partitions wait: a frozen one lapses alone (F-17).
+ * If a cursor is older than the ring buffer, its events are read from the store, which also decides
+ * whether the cursor can resume or must be reset. These reads never block other partitions, so a
+ * frozen partition affects only its own lease (F-17).
  *
- * The decisions are in `next-message.ts` and `stream-deadlines.ts`, and the state
- * in `stream-state.ts`. This class adds the clock, the transport and the store.
+ * The decisions are in `next-message.ts` and `stream-deadlines.ts`, and the state is in
+ * `stream-state.ts`. This class adds the clock, the transport and the store.
  */
 
-/** The parts that all watchers of a replica share. */
+/** The dependencies that all watchers of an authority instance share. */
 export interface WatcherEnvironment {
   readonly hub: RevocationHub;
   readonly clock: Clock;
@@ -66,7 +64,7 @@ export class Watcher {
   readonly #alarm: Alarm;
   #resume: (() => void) | undefined;
 
-  /** @param ageShare 0 to 1: the part of the tenth that ages may differ by which is taken off. */
+  /** `start.ageShare`, from 0 to 1, is jitter that shortens the maximum age by up to 10 %. */
   constructor(
     environment: WatcherEnvironment & { readonly pacer: StreamPacer },
     start: WatchStart & { readonly ageShare: number },
@@ -106,14 +104,14 @@ export class Watcher {
     }
   }
 
-  /** The places that the client has been told, for each partition it follows. */
+  /** The last revision sent to the client in each partition that it follows. */
   get position(): readonly Revision[] {
     return announcedPosition(this.#state.cursors);
   }
 
   /**
-   * Serves the stream until it ends, and returns the cause. Rejects with
-   * `StoreUnavailableError` where no partition could be read at the start.
+   * Serves the stream until it ends, and returns the cause. Rejects with `StoreUnavailableError` if
+   * no partition can be read at the start.
    */
   async run(): Promise<CloseCause> {
     const { hub, options } = this.#environment;
@@ -171,7 +169,8 @@ export class Watcher {
         return phase.cause;
       }
       const step = this.#nextStep();
-      // After a long wait in the queue Progress would be due again, and news would never go out.
+      // Skip the queue after a Progress. Otherwise a long wait would make the next Progress due,
+      // and events would never be sent.
       keepsTurn = step.kind === "say" && step.message.kind === "progress";
       if (step.kind === "say") {
         await this.#write(step.message);
@@ -186,8 +185,8 @@ export class Watcher {
 
   #nextStep(): NextStep {
     const { hub, options } = this.#environment;
-    // A stream may open late on an old connection, so its own age says nothing of that. Asked
-    // before every message, and so at least with every Progress.
+    // A young stream may be on an old connection, so check the connection's age too. This runs
+    // before every message, and therefore at least once per Progress interval.
     if (this.#sink.isRetiring) {
       this.goaway(options.reconnectWithinMs);
     }
@@ -213,7 +212,7 @@ export class Watcher {
         this.#onRead(partition, undefined);
       },
       () => {
-        // The store is away or behind. Neither is the client's doing: try again.
+        // The store is unreachable or behind. That is not the client's fault, so retry the read.
         this.#onRead(partition, this.#nowMs());
       },
     );

@@ -10,40 +10,39 @@ import type { EventRange, ResetReason } from "../tail/watch-codec.js";
 import { SYNC_EVENTS_MAX } from "../tail/watch-options.js";
 
 /*
- * Computes the answer to one Sync: the events that the caller lacks, and the
- * head of each partition.
+ * Computes the response to a Sync: the events that the client lacks, and each partition's head.
  *
- * The answer renews a lease, so it has to be right, while the watch only has to
- * be fast. Every head in it was read by a pull that started after the request
- * arrived, and the ranges say exactly how far the events reach. A partition that
- * cannot be read is left out, and its lease lapses alone. So is a partition in
- * which the caller is ahead of this replica: that proves nothing either way.
+ * The response renews a lease, so it must be correct, whereas the watch stream only has to be fast.
+ * Every head in it comes from a pull that started after the request arrived, and the ranges state
+ * exactly which revisions the events cover. A partition that cannot be read is omitted, so only
+ * that partition's lease expires. A partition in which the client is ahead of this authority
+ * instance is also omitted, because the instance can confirm nothing about it.
  */
 
-// Pages of 256 events read for one partition of one Sync: as many events as an answer takes.
+// The maximum number of 256-event pages read per partition and Sync: enough to fill a response.
 const SYNC_PAGES_MAX = 4;
-// Events of the ring looked at for one Sync: all of it, whatever its capacity.
+// A Sync scans the whole ring buffer, whatever its capacity.
 const SYNC_SCAN_MAX = Number.MAX_SAFE_INTEGER;
 
-/** The request of one Sync: the caller with its position, validated, and its tenants. */
+/** A validated Sync request: the caller, its log position and its tenant filter. */
 interface SyncRequest {
   readonly identity: { readonly caller: string };
   readonly position: ReadonlyMap<number, Revision>;
   readonly filter: TenantFilter;
 }
 
-/** The parts that the answer to a Sync is computed from. */
+/** The dependencies of `answerSync`. */
 interface SyncEnvironment {
   readonly hub: Pick<RevocationHub, "tails" | "counters">;
   readonly clock: Clock;
-  /** The staleness bound L in ms: a partition may take a sixth of it. */
+  /** The staleness bound L in ms. A partition that takes longer than L/6 is omitted. */
   readonly maxStalenessMs: number;
 }
 
-/** The answer to one Sync. */
+/** The response to a Sync, before it is encoded. */
 export interface SyncAnswer {
   readonly ranges: readonly EventRange[];
-  /** The events as `WatchCodec.encodeEvent` made them. */
+  /** The events, encoded by `WatchCodec.encodeEvent`. */
   readonly events: readonly Uint8Array[];
   readonly heads: readonly Revision[];
   readonly resets: ReadonlyMap<ResetReason, readonly Revision[]>;
@@ -53,14 +52,14 @@ interface PartitionAnswer {
   readonly head: Revision;
   readonly from: Revision;
   readonly through: Revision;
-  /** The events of the stretch that the caller may see, not yet cut to its share. */
+  /** The events in the range that pass the filter, before the response limit is applied. */
   readonly entries: readonly RingEntry[];
   readonly reset: ResetReason | undefined;
 }
 
 /**
- * Answers one Sync. Rejects with `StoreUnavailableError` where no partition
- * answers in time.
+ * Computes the response to a Sync. Rejects with `StoreUnavailableError` if no partition responds in
+ * time.
  */
 export async function answerSync(
   { hub, clock, maxStalenessMs }: SyncEnvironment,
@@ -76,7 +75,7 @@ export async function answerSync(
       "no",
     );
   }
-  // In the order of partitions and not of arrival: an answer should read the same each time.
+  // Use partition order rather than arrival order, so that the response is deterministic.
   const inOrder = hub.tails.map((_, index) => answers.get(index));
   const answer = compose(inOrder.filter((each) => each !== undefined));
   for (const [reason, at] of answer.resets) {
@@ -100,7 +99,7 @@ async function answerPartition(
   const caught = await readBacklog(tail, from, identity.caller);
   if (caught.reset !== undefined) {
     const { reason } = caught.reset;
-    // A read that is shared may have begun before this request arrived: its head proves nothing.
+    // A shared read may have started before this request arrived, so its head may be out of date.
     const at = laterRevision(head, caught.reset.at);
     return { head: at, from: at, through: at, entries: [], reset: reason };
   }
@@ -109,7 +108,7 @@ async function answerPartition(
   const newest = isInRing ? ring.slice(caught.through, ring.head, SYNC_SCAN_MAX) : [];
   const through = newest.at(-1)?.revision ?? caught.through;
   return {
-    // The ring may have grown since the pull; what it has, the log has.
+    // The ring buffer may have grown since the pull. All of its events are also in the log.
     head: laterRevision(head, through),
     from,
     through,
@@ -124,7 +123,7 @@ interface Backlog {
   readonly reset: { readonly at: Revision; readonly reason: ResetReason } | undefined;
 }
 
-/** Reads pages of the log until the ring goes on from there, or enough was read. */
+/** Reads log pages from the store until it reaches the ring buffer or the page limit. */
 async function readBacklog(tail: PartitionTail, from: Revision, caller: string): Promise<Backlog> {
   const entries: RingEntry[] = [];
   let through = from;
@@ -147,7 +146,7 @@ function compose(answers: readonly PartitionAnswer[]): SyncAnswer {
   const events: Uint8Array[] = [];
   const heads: Revision[] = [];
   const resets = new Map<ResetReason, Revision[]>();
-  // The partitions with the fewest events first: what they leave over goes to the others.
+  // Start with the partitions that have the fewest events, so that others get their unused share.
   const byNeed = answers.toSorted((a, b) => a.entries.length - b.entries.length);
   for (const [index, answer] of byNeed.entries()) {
     const share = Math.floor((SYNC_EVENTS_MAX - events.length) / (byNeed.length - index));

@@ -3,34 +3,35 @@ import type { Revision } from "../../session/revision.js";
 import { instanceKey, type WatcherIdentity } from "../stream/watcher-state.js";
 
 /*
- * Remembers the instances that synced with this replica, for operators. A Sync may go to any
- * replica.
+ * Tracks the SDK clients that recently sent a Sync to this authority instance, for ListWatchers. A
+ * client may send each Sync to a different authority instance. In this file, identifiers use
+ * "instance" for an SDK client.
  *
- * The id of an instance is what it says itself, and a caller can say a new one with each Sync.
- * So an instance displaces one of its own caller: the longest silent without a stream, so that
- * what is invented goes before what is there.
+ * A client reports its own id, so a caller could invent a new one for every Sync. A caller that
+ * exceeds its limit therefore evicts one of its own clients: the least recently seen one without a
+ * stream, so that invented clients are evicted before real ones.
  */
 
-/** The most instances that are remembered, as many as there may be watchers. */
+/** The maximum number of tracked clients, which matches the default limit on watchers. */
 const INSTANCES_MAX = 10_000;
 
-/** The most of one caller: four that invent instances leave room for the others. */
+/** The maximum per caller, so that one caller that invents ids cannot fill the table. */
 const INSTANCES_PER_CALLER_MAX = 2500;
 
-/** The time that a silent instance is remembered, in ms: some twenty Syncs at the largest usual bound. */
+/** How long a client is tracked after its last Sync, in ms. */
 const SILENT_MS_MAX = 60_000;
 
-/** The facts that one Sync tells of its sender. */
+/** The data that a Sync reports about the client that sent it. */
 export interface SyncReport {
   readonly identity: WatcherIdentity;
   readonly position: readonly Revision[];
-  /** True if any of its call sites accepts stale answers. */
+  /** True if any of the client's call sites accepts stale results. */
   readonly staleAllowed: boolean;
-  /** The stale answers that it has accepted since its last Sync. */
+  /** The number of stale results that the client has accepted since its last Sync. */
   readonly staleAccepts: number;
 }
 
-/** An instance that synced with this replica within the last minute. */
+/** An SDK client that sent a Sync to this authority instance within the last minute. */
 export interface SyncedInstance extends SyncReport {
   readonly lastSyncAgeMs: number;
 }
@@ -39,23 +40,23 @@ interface Seen extends SyncReport {
   readonly atMs: number;
 }
 
-/** The instances of one caller by key, in the order of the last Sync: the longest silent first. */
+/** One caller's clients by key, least recently seen first. */
 type Instances = Map<string, Seen>;
 
-/** Holds the instances of the last minute. */
+/** Tracks the SDK clients that sent a Sync within the last minute. */
 export class SyncedInstances {
   readonly #clock: Clock;
   readonly #isStreaming: (key: string) => boolean;
   readonly #callers = new Map<string, Instances>();
   #size = 0;
 
-  /** `isStreaming` is asked with the key of an instance. */
+  /** `isStreaming` receives a client's `instanceKey`. */
   constructor(clock: Clock, isStreaming: (key: string) => boolean) {
     this.#clock = clock;
     this.#isStreaming = isStreaming;
   }
 
-  /** Notes a Sync that was answered. */
+  /** Records a successful Sync. */
   note(report: SyncReport): void {
     const { caller } = report.identity;
     const key = instanceKey(report.identity);
@@ -65,7 +66,7 @@ export class SyncedInstances {
     this.#delete(own, key);
     own.set(key, {
       ...report,
-      // A sum of what callers say stays a number that can be told.
+      // The counts are untrusted, so cap their sum at a safe integer.
       staleAccepts: Math.min(
         report.staleAccepts + (before?.staleAccepts ?? 0),
         Number.MAX_SAFE_INTEGER,
@@ -78,7 +79,7 @@ export class SyncedInstances {
     else if (this.#size > INSTANCES_MAX) this.#forgetOne(this.#largest(own));
   }
 
-  /** Lists the instances of the last minute, the longest silent of each caller first. */
+  /** Lists the clients of the last minute, each caller's least recently seen first. */
   list(): readonly SyncedInstance[] {
     const nowMs = this.#clock.monotonicMs();
     this.#forgetSilent();
@@ -109,7 +110,7 @@ export class SyncedInstances {
     return largest;
   }
 
-  /** Forgets the longest silent without a stream, or the longest silent where all have one. */
+  /** Evicts the least recently seen client, preferring one that has no stream. */
   #forgetOne(instances: Instances): void {
     let forgotten: string | undefined;
     for (const key of instances.keys()) {

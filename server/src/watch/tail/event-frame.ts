@@ -4,32 +4,32 @@ import type { TenantFilter } from "./tenant-filter.js";
 import type { WatchCodec } from "./watch-codec.js";
 import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "./watch-options.js";
 
-/** A stretch of the log, encoded as one message. */
+/** A range of the log, encoded as one message. */
 export interface EventFrame {
-  /** Everything up to here is in the message or was filtered out. */
+  /** Every event up to this revision is either in the message or was filtered out. */
   readonly through: Revision;
-  /** Undefined where the filter let no event through: nothing needs sending. */
+  /** Undefined if all events were filtered out, so that there is nothing to send. */
   readonly bytes: Uint8Array | undefined;
   /** The number of events in the message. */
   readonly events: number;
 }
 
-/** A request of one watcher for its next stretch of the log. */
+/** A watcher's request for its next range of the log. */
 export interface FrameRequest {
-  /** The last revision that the receiver has been told of. */
+  /** The last revision sent to the client. */
   readonly announced: Revision;
-  /** The last revision that was looked at for it; at or after `announced`. */
+  /** The last revision scanned for the client. It is never before `announced`. */
   readonly scanned: Revision;
   readonly filter: TenantFilter;
 }
 
 /**
- * The answer to a frame request.
+ * The result of a frame request.
  *
- * - `idle`: nothing to look at yet.
- * - `frame`: the next stretch.
- * - `unread`: the cursor is before the ring and `readLog` comes first.
- * - `reset`: the position cannot be resumed; go on at `at`.
+ * - `idle`: there are no new events.
+ * - `frame`: the next range of events.
+ * - `unread`: the cursor is older than the ring buffer, so `readLog` must be called first.
+ * - `reset`: the cursor cannot be resumed and must continue at `at`.
  */
 export type FrameAnswer =
   | { readonly kind: "idle" }
@@ -41,18 +41,18 @@ export type FrameAnswer =
       readonly reason: "too-old" | "history-forked";
     };
 
-/** The parts that a frame is made of. */
+/** The input of `assembleFrame`. */
 interface FrameSource {
-  /** The last revision that the receiver has been told of; the range of the message starts here. */
+  /** The last revision sent to the client, after which the message's range starts. */
   readonly announced: Revision;
-  /** The events to take from, in the order of the log. */
+  /** The candidate events, in log order. */
   readonly entries: readonly RingEntry[];
-  /** The revision up to which `entries` reach. */
+  /** The end of the range that `entries` covers. */
   readonly through: Revision;
   readonly filter: TenantFilter;
 }
 
-/** Puts one message together, within the limits of events and bytes. */
+/** Builds one message within the limits on events and bytes. */
 export function assembleFrame(source: FrameSource, codec: WatchCodec): EventFrame {
   const chosen: Uint8Array[] = [];
   let bytes = 0;
@@ -85,7 +85,7 @@ function frameOf(
   };
 }
 
-/** A page of the log: its entries, and the stretch that they cover. */
+/** A page of the log: its entries and the range that they cover. */
 export interface LogPage {
   readonly from: Revision;
   readonly through: Revision;
@@ -95,9 +95,9 @@ export interface LogPage {
 }
 
 /**
- * Finds the entries of `page` after `cursor`; undefined where the page says nothing
- * of that cursor. It is not enough that the cursor lies between two revisions of the
- * page: a cursor of a lost history may do so, and is no place on this one.
+ * Returns the entries of `page` after `cursor`, or undefined if the page does not cover the cursor.
+ * The cursor must equal a revision in the page. Lying between two revisions is not enough, because
+ * a cursor from writes that were lost in a failover can do so too.
  */
 export function entriesAfter(page: LogPage, cursor: Revision): readonly RingEntry[] | undefined {
   if (compareRevisions(page.from, cursor) === 0) {

@@ -1,31 +1,31 @@
 import { compareRevisions, type Revision } from "../../session/revision.js";
 
-/** An encoded event, with the facts that filters look at. */
+/** An encoded event, with the fields that filters need. */
 export interface RingEntry {
   readonly revision: Revision;
-  /** Undefined where the event concerns every tenant. */
+  /** Undefined if the event applies to every tenant. */
   readonly tenantId: string | undefined;
-  /** The event as `WatchCodec.encodeEvent` made it. */
+  /** The event, encoded by `WatchCodec.encodeEvent`. */
   readonly bytes: Uint8Array;
 }
 
 /**
- * The place of a revision in relation to a ring.
+ * The position of a revision relative to a ring buffer.
  *
- * - `before`: events after it have left the ring, or it is of an older generation.
- * - `inside`: every event after it is in the ring.
- * - `current`: it is the head.
- * - `after`: it is ahead of the head.
+ * - `before`: some later events have been evicted, or the revision is from an older generation.
+ * - `inside`: all later events are in the buffer.
+ * - `current`: the revision is the head.
+ * - `after`: the revision is ahead of the head.
  */
 type RingPosition = "before" | "inside" | "current" | "after";
 
 /**
- * The newest events of one partition, all of one generation and without a hole.
- * Adding to a full ring drops the oldest.
+ * A ring buffer of one partition's newest events, all from one generation and without gaps.
+ * Appending to a full buffer evicts the oldest event.
  */
 export class EventRing {
   readonly #slots: (RingEntry | undefined)[];
-  /** The revision after which every event, up to the head, is in the ring. */
+  /** The buffer holds every event after this revision, up to the head. */
   #start: Revision;
   #head: Revision;
 
@@ -35,12 +35,12 @@ export class EventRing {
     this.#head = at;
   }
 
-  /** The revision of the newest event, or the start of the ring if there was none. */
+  /** The revision of the newest event, or the starting revision if the buffer is empty. */
   get head(): Revision {
     return this.#head;
   }
 
-  /** The number of events in it. */
+  /** The number of events in the buffer. */
   get size(): number {
     return this.#head.sequence - this.#start.sequence;
   }
@@ -52,7 +52,7 @@ export class EventRing {
     );
   }
 
-  /** Adds the event right after the head. */
+  /** Appends an event. Throws unless it directly follows the head. */
   append(entry: RingEntry): void {
     if (!this.continues(entry.revision)) {
       throw new Error(
@@ -69,14 +69,14 @@ export class EventRing {
     }
   }
 
-  /** Forgets everything and goes on at `at`. */
+  /** Empties the buffer and restarts it at `at`. */
   restart(at: Revision): void {
     this.#slots.fill(undefined);
     this.#start = at;
     this.#head = at;
   }
 
-  /** Finds the place of `revision`. */
+  /** Returns the position of `revision` relative to the buffer. */
   locate(revision: Revision): RingPosition {
     const order = compareRevisions(revision, this.#head);
     if (order >= 0) {
@@ -85,7 +85,7 @@ export class EventRing {
     return compareRevisions(revision, this.#start) < 0 ? "before" : "inside";
   }
 
-  /** Returns at most `limit` events after `from`, which is inside the ring, up to `through`. */
+  /** Returns at most `limit` events after `from`, up to `through`. `from` must be in the buffer. */
   slice(from: Revision, through: Revision, limit: number): RingEntry[] {
     const last = Math.min(from.sequence + limit, through.sequence, this.#head.sequence);
     const entries: RingEntry[] = [];

@@ -1,16 +1,16 @@
 import { compareRevisions, type Revision } from "../../session/revision.js";
 import type { EventFrame, FrameRequest } from "./event-frame.js";
 
-// Watchers that keep up ask for the same few stretches; the rest are made again.
+// Up-to-date watchers request the same few ranges, so a small cache is enough.
 const FRAMES_MAX = 32;
 
-/** Keeps the latest frames of one partition, so that watchers at the same place share them. */
+/** Caches a partition's recent frames, so that watchers at the same revision share them. */
 export class FrameCache {
   readonly #frames = new Map<string, EventFrame>();
-  /** Watchers in a row mostly ask for the same, and comparing costs less than making a key. */
+  /** Consecutive watchers usually want the same frame, and comparing is cheaper than a key. */
   #last: { request: FrameRequest; through: Revision; frame: EventFrame } | undefined;
 
-  /** Returns the frame for this request up to `through`, made once. */
+  /** Returns the cached frame for this request up to `through`, and calls `make` on a miss. */
   get(request: FrameRequest, through: Revision, make: () => EventFrame): EventFrame {
     const last = this.#last;
     if (

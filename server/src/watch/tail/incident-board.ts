@@ -3,24 +3,23 @@ import type { IncidentMode } from "../../store/incident.js";
 import type { PullResult, RevocationLog } from "../../store/revocation-log.js";
 
 /*
- * Keeps the incident mode that this replica has to act on.
+ * Tracks the incident mode that this authority instance must apply.
  *
- * It lies in the head of every partition, and every pull brings it along, so that
- * replicas need no other way to hear of it: within the pull interval, and before
- * the answer to any Sync that arrives after it was set. Where partitions differ,
- * because the call that set it got only half-way, the strictest one holds.
+ * The mode is stored with the head of every partition, and every pull returns it. An instance
+ * therefore learns of a change within the pull interval, and before it responds to any Sync that
+ * arrives after the change. If partitions disagree because SetIncidentMode failed halfway, the
+ * strictest settings apply.
  *
- * While the store is away, the mode heard last holds until its own end, counted by
- * the clock of this process. A stricter one may have been set meanwhile. So a
- * replica whose pulls have all failed for half a second lets no answer be kept, and
- * a cache can hold the old bound no longer than that. A replica that has not pulled
- * yet does the same.
+ * While the store is unreachable, the last known mode applies until it expires by this process's
+ * clock. A stricter mode may have been set in the meantime. So if no pull has succeeded in the last
+ * half second, or none has yet, the instance marks its responses as not cacheable. That limits how
+ * long it can keep granting the old bound.
  */
 
 /**
- * The greatest age of new events of the mode with which an answer may be kept, in ms: five
- * pulls at the usual interval. Less would forbid caching at every pause of the process;
- * more is added to the time that a new mode takes to hold everywhere.
+ * Responses are cacheable only if the incident mode was read within this many ms, which is five
+ * default pull intervals. A lower value would disable caching at every process pause. A higher one
+ * would add to the time that a new mode needs to take effect everywhere.
  */
 export const INCIDENT_HEARD_WITHIN_MS = 500;
 
@@ -29,23 +28,23 @@ interface Noted {
   readonly untilMs: number;
 }
 
-/** Tells the bound that may be granted now, and whether answers may be kept and sessions created. */
+/** Reports the current staleness bound, and whether caching and session creation are allowed. */
 export class IncidentBoard {
   readonly #clock: Clock;
   readonly #maxStalenessMs: number;
   readonly #noted = new Map<number, Noted>();
-  // Pulls of a partition may end in another order than they began.
+  // The latest pull applied per partition, because pulls can complete out of order.
   readonly #notedPulls = new Map<number, number>();
   #pulls = 0;
   #heardAtMs = -Infinity;
 
-  /** `maxStalenessMs` is the bound L of the deployment in quiet times. */
+  /** `maxStalenessMs` is the configured bound L, which applies outside incident mode. */
   constructor(clock: Clock, maxStalenessMs: number) {
     this.#clock = clock;
     this.#maxStalenessMs = maxStalenessMs;
   }
 
-  /** The staleness bound to grant, in ms; 0: no cache may answer. */
+  /** The staleness bound to grant, in ms. It is 0 if caching is stopped. */
   get maxStalenessMs(): number {
     return this.#running().reduce(
       (bound, { mode }) =>
@@ -54,7 +53,7 @@ export class IncidentBoard {
     );
   }
 
-  /** True if an answer may be kept that was made just now, without a pull of its own. */
+  /** True if a response that did not itself pull the log, such as a validation, may be cached. */
   get allowsCaching(): boolean {
     const heardAgoMs = this.#clock.monotonicMs() - this.#heardAtMs;
     return (
@@ -63,14 +62,14 @@ export class IncidentBoard {
     );
   }
 
-  /** The time for which no session may be created, in ms; 0: it may. */
+  /** The remaining time for which session creation is paused, in ms, or 0 if it is allowed. */
   get creationStoppedForMs(): number {
     const stops = this.#running().filter(({ mode }) => mode.stopCreating);
     const nowMs = this.#clock.monotonicMs();
     return Math.max(0, ...stops.map(({ untilMs }) => untilMs - nowMs));
   }
 
-  /** The running mode, over all partitions; undefined where none is running. */
+  /** The active mode, combined over all partitions, or undefined if there is none. */
   get mode(): IncidentMode | undefined {
     const running = this.#running();
     if (running.length === 0) {
@@ -85,7 +84,7 @@ export class IncidentBoard {
     };
   }
 
-  /** Wraps the log, so that this board hears of every pull first. */
+  /** Wraps the log so that this board reads the incident mode from every pull result. */
   observe(log: RevocationLog): RevocationLog {
     return {
       onNudge: (listener) => log.onNudge(listener),
@@ -102,7 +101,7 @@ export class IncidentBoard {
     const startedAtMs = this.#clock.monotonicMs();
     const result = await read();
     this.#note(partition, result.incident, pull);
-    // It is set in every partition, so any one pull that starts after that brings it.
+    // The mode is written to every partition, so a pull of any one of them is enough to learn it.
     this.#heardAtMs = Math.max(this.#heardAtMs, startedAtMs);
     return result;
   }
@@ -119,7 +118,7 @@ export class IncidentBoard {
     }
   }
 
-  /** The modes that have not ended. Asked at every validation, so quiet times must cost nothing. */
+  /** Returns the unexpired modes. It runs on every validation, so the empty case must be cheap. */
   #running(): readonly Noted[] {
     if (this.#noted.size === 0) {
       return QUIET;

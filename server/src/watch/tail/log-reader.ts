@@ -6,38 +6,38 @@ import { entriesAfter, type LogPage } from "./event-frame.js";
 import type { RingEntry } from "./event-ring.js";
 import { FRAME_EVENTS_MAX } from "./watch-options.js";
 
-/** Reads of one partition at once. They bound what any number of watchers that are behind can cost. */
+/** The maximum concurrent reads per partition, which bounds the cost of lagging watchers. */
 const READS_MAX = 32;
 
-/** Pages of 256 events kept: every read in flight finds room for its own when all end together. */
+/** The number of cached 256-event pages: enough for all concurrent reads to finish together. */
 const PAGES_MAX = 32;
 
-/** The parts that a reader works with. */
+/** The dependencies of `LogReader`. */
 interface LogReaderEnvironment {
   readonly log: RevocationLog;
   readonly toEntry: (event: RevocationEvent) => RingEntry;
 }
 
-/** A read under way, and the caller that it was begun for. */
+/** A read in flight, and the caller that started it. */
 interface Read {
   readonly caller: string;
   readonly page: Promise<LogPage>;
 }
 
 /**
- * Reads stretches of one partition's log that have left the ring. Watchers at
- * the same place share the read and the encoded page. A watcher holds neither,
- * so a client that does not read costs no more than its cursors (I16).
+ * Reads ranges of one partition's log that are no longer in the ring buffer. Watchers at the same
+ * revision share the read and the encoded page. A watcher retains neither, so a stalled client
+ * costs only its cursors (I16).
  *
- * A caller has no more reads under way than are left for others: alone it has half of them, and
- * whoever asks for many places leaves room for whoever asks for one.
+ * A caller may start a read only while it has fewer reads in flight than there are free slots. A
+ * single caller thus gets at most half of the slots, which leaves capacity for others.
  */
 export class LogReader {
   readonly #partition: number;
   readonly #environment: LogReaderEnvironment;
   readonly #reads = new Map<string, Read>();
   #pages: LogPage[] = [];
-  // A page read before `clear` belongs to a history that may be gone.
+  // Incremented by `clear`. A page requested earlier may contain lost writes and is not cached.
   #epoch = 0;
 
   constructor(partition: number, environment: LogReaderEnvironment) {
@@ -45,16 +45,16 @@ export class LogReader {
     this.#environment = environment;
   }
 
-  /** Finds a page, read lately, that has the events after `cursor`. */
+  /** Returns a cached page that has the events after `cursor`, if there is one. */
   cached(cursor: Revision): LogPage | undefined {
     return this.#pages.findLast((page) => entriesAfter(page, cursor) !== undefined);
   }
 
   /**
-   * Reads the page after `cursor`. Rejects with `StoreBehindError` where the
-   * log does not know the cursor yet, and with what the store rejects with.
+   * Reads the page after `cursor`. Rejects with `StoreBehindError` if the log has not reached the
+   * cursor, and passes on store errors.
    *
-   * @param caller the name of the service that the page is for.
+   * @param caller the name of the service that needs the page.
    */
   async read(cursor: Revision, caller: string): Promise<LogPage> {
     const key = `${cursor.generation}-${cursor.sequence}`;
@@ -78,7 +78,7 @@ export class LogReader {
     return await page;
   }
 
-  /** Forgets every page. */
+  /** Empties the page cache. */
   clear(): void {
     this.#pages = [];
     this.#epoch += 1;
@@ -89,7 +89,7 @@ export class LogReader {
     const { log } = this.#environment;
     const result = await log.pullHistory(this.#partition, cursor, FRAME_EVENTS_MAX);
     const { verdict, head, through } = result;
-    // A page that leads nowhere would be asked for again and again.
+    // A page that does not advance the cursor would be requested again forever.
     const isStuck = verdict === "continue" && compareRevisions(through, cursor) <= 0;
     if (verdict === "behind" || isStuck) {
       throw new StoreBehindError(

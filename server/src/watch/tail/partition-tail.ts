@@ -19,20 +19,20 @@ import type { ResetReason, WatchCodec } from "./watch-codec.js";
 import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-options.js";
 
 /*
- * Follows the log of one partition and keeps its newest events.
+ * Follows one partition's log and buffers its newest events.
  *
- * Reading is the only thing that proves anything: a notification may be lost and says
- * nothing about what came before it. So everything that wants an update asks for a
- * pull; `pull-queue.ts` has the rules of that.
+ * Only a read of the log (a pull) is authoritative. A Pub/Sub notification can be lost and says
+ * nothing about earlier events. So everything that needs an update requests a pull, and
+ * `pull-queue.ts` schedules them.
  *
- * The ring holds one generation. Whenever the history changes, or the log was
- * trimmed past what the tail has read, the ring starts again, empty, at the new
- * head. Every watcher is then before the ring and has to read the log with its
- * own cursor, and that answer is the resume table: it goes on, or it is reset.
- * There is no way around the table, so there is no silent gap.
+ * The ring buffer holds one generation. If the generation changes, for example after a failover, or
+ * the log was trimmed beyond what the tail has read, the buffer restarts empty at the new head.
+ * Every watcher's cursor is then older than the buffer, so it must be read from the store, which
+ * decides whether the cursor can resume or must be reset. No cursor bypasses that check, so a
+ * watcher never skips events silently.
  */
 
-/** The parts that a tail shares with its hub. */
+/** The dependencies that a tail receives from its hub. */
 interface TailEnvironment {
   readonly log: RevocationLog;
   readonly clock: Clock;
@@ -43,18 +43,18 @@ interface TailEnvironment {
   readonly onUpdate: () => void;
 }
 
-/** The counts of all tails of a replica, for tests and statistics. */
+/** Counters over all tails of an authority instance, for tests and metrics. */
 export interface TailCounters {
   pulls: number;
   pullsFailed: number;
   eventsEncoded: number;
   framesAssembled: number;
   restarts: number;
-  /** Receivers that could not resume a partition, by the reason they were told. */
+  /** The number of partition resets sent to clients, by reason. */
   readonly resets: Record<ResetReason, number>;
 }
 
-/** The tail of one partition: its newest events in memory, and the way to older ones. */
+/** Buffers one partition's newest events in memory and reads older ones from the store. */
 export class PartitionTail {
   readonly partition: number;
   readonly #environment: TailEnvironment;
@@ -102,12 +102,12 @@ export class PartitionTail {
     this.#puller.request();
   }
 
-  /** Returns the head of the log, read by a pull that starts after this call. Rejects when it fails. */
+  /** Returns the log's head from a pull that starts after this call. Rejects if that pull fails. */
   headAfterNow(): Promise<Revision> {
     return this.#puller.headAfterNow();
   }
 
-  /** Gives up on a pull that has been silent for too long; its answer is ignored. */
+  /** Abandons a pull that has been pending for `silentMs`. Its late result is ignored. */
   abandonSilentPull(silentMs: number): void {
     this.#puller.abandonSilentPull(silentMs);
   }
@@ -130,12 +130,12 @@ export class PartitionTail {
     return { kind: "frame", frame: this.#sharedFrame(request, { entries, through }) };
   }
 
-  /** Reads the log after `cursor`. Shared by all who ask for the same page. */
+  /** Reads the log after `cursor`. Concurrent requests for the same page share one read. */
   async readLog(cursor: Revision, caller: string): Promise<LogPage> {
     return await this.#reader.read(cursor, caller);
   }
 
-  /** Stops following. Callers that wait for a pull are told that the store is away. */
+  /** Stops following the log. Calls that wait for a pull reject with `StoreUnavailableError`. */
   stop(): void {
     this.#puller.stop();
   }
@@ -217,7 +217,7 @@ export class PartitionTail {
   }
 }
 
-/** True if the result goes on at the end of the ring, in its generation and without a hole. */
+/** True if the result directly continues the ring buffer, in its generation and without gaps. */
 function isNextStretch(ring: EventRing, result: PullResult): boolean {
   const { head } = ring;
   return (

@@ -1,39 +1,40 @@
 /*
- * Decides when the log of one partition is pulled, and which pull answers a caller.
+ * Decides when one partition's log is pulled, and which pull serves a caller. Here, a caller is a
+ * Sync or a new watch stream that waits for the current head.
  *
- * A pull reads the log at some moment after it started. So the rules are:
+ * A pull reads the log at some moment after it starts. The rules are:
  *
- * 1. There is never more than one pull under way.
- * 2. A caller that wants the head of the log, for a Sync, is answered by the first pull that
- *    starts after it asked. The answer under way may have been read before that, and a Sync that
- *    took it would renew a lease with it (I4).
- * 3. Pulls that only callers ask for start at least a spacing apart, so a thousand clients cost
- *    the store what one does. Whoever wants an update has its pull at once, and callers share it.
- * 4. After a pull that failed nobody has the next at once: a store that fails at once must not be
- *    asked at once. Callers wait for the spacing, updates for the timer of the hub.
- * 5. A pull that was given up answers nobody, however late its answer comes.
+ * 1. At most one pull is in flight.
+ * 2. A caller is served by the first pull that starts after it asked. The pull in flight may have
+ *    read the log earlier, and a Sync must not renew a lease with that result (I4).
+ * 3. Pulls that only callers requested start at least `spacingMs` apart, so a thousand clients cost
+ *    the store no more than one. A pull that the hub requests starts immediately and also serves
+ *    waiting callers.
+ * 4. A failed pull is not retried immediately, which avoids a busy loop if the store fails fast.
+ *    Callers wait for the spacing, and updates wait for the hub's timer.
+ * 5. The result of an abandoned pull is ignored, whenever it arrives.
  *
- * The queue is a value, and `nextQueue` a pure function to the next one. It holds no promise, no
- * timer and no clock; `Puller` adds these. Pulls are numbered from 1 in the order of their starts,
- * and a caller holds the number of the pull that answers it.
+ * The queue is an immutable value, and `nextQueue` is a pure transition function. `Puller` adds the
+ * promises, the timer and the clock. Pulls are numbered from 1 in start order, and a caller holds
+ * the number of the pull that will serve it.
  */
 
-/** The part of the queue that lasts until it is stopped. */
+/** The fields that all states except `stopped` have. */
 interface Started {
   /** The number of pulls started, and so the number of the last one. */
   readonly pulls: number;
-  /** The instant when the last pull with callers started, in ms. */
+  /** The start time of the last pull that served callers, in ms. */
   readonly lastCalledAtMs: number;
 }
 
 /**
- * The pulls of one partition.
+ * The pull state of one partition.
  *
- * - `idle`: no pull is under way, and none is wanted.
- * - `spacing`: callers wait, and the pull that answers them starts at `startsAtMs`.
- * - `pulling`: a pull is under way. The next one has callers if `isCalled`, and starts at once
- *   if `isUpdateWanted`.
- * - `stopped`: there are no more pulls.
+ * - `idle`: no pull is in flight or requested.
+ * - `spacing`: callers are waiting, and their pull starts at `startsAtMs`.
+ * - `pulling`: a pull is in flight. `isCalled` means that callers wait for the next pull, and
+ *   `isUpdateWanted` means that the next pull starts immediately.
+ * - `stopped`: there will be no more pulls.
  */
 export type PullQueue =
   | (Started & { readonly kind: "idle" })
@@ -49,14 +50,14 @@ type Pulling = Started & {
 };
 
 /**
- * Everything that can happen to the queue.
+ * The events that change the queue.
  *
  * - `request`: the hub wants a pull that starts after this event.
- * - `call`: a caller wants the head. Its pull is `answeringPull`, asked before this happens.
- * - `spaced`: the timer of the spacing has run.
- * - `answered`: this pull was answered. `hasMore`: the log goes on after what it brought.
- * - `failed`: this pull failed or was given up.
- * - `stop`: the replica shuts down.
+ * - `call`: a caller wants the head. It must get its pull number from `answeringPull` first.
+ * - `spaced`: the spacing timer has fired.
+ * - `answered`: a pull succeeded. `hasMore` is true if the log has further events.
+ * - `failed`: a pull failed or was abandoned.
+ * - `stop`: the authority instance is shutting down.
  */
 export type PullQueueEvent =
   | { readonly kind: "request" }
@@ -66,7 +67,7 @@ export type PullQueueEvent =
   | { readonly kind: "failed"; readonly pull: number }
   | { readonly kind: "stop" };
 
-/** The instant, and the least time between two pulls that only callers ask for. Both in ms. */
+/** The current time and the minimum interval between pulls that only callers requested, in ms. */
 interface PullTiming {
   readonly nowMs: number;
   readonly spacingMs: number;
@@ -75,22 +76,22 @@ interface PullTiming {
 /** The queue before the first pull. */
 export const NO_PULLS: PullQueue = { kind: "idle", pulls: 0, lastCalledAtMs: -Infinity };
 
-/** The number of the pull that answers a caller who asks now; undefined once it is stopped. */
+/** Returns the number of the pull that would serve a new caller, or undefined after a stop. */
 export function answeringPull(queue: PullQueue): number | undefined {
   return queue.kind === "stopped" ? undefined : queue.pulls + 1;
 }
 
-/** The number of the pull under way. Only its answer counts: any other pull was given up. */
+/** Returns the number of the pull in flight. Results of all other pulls must be ignored. */
 export function pullUnderWay(queue: PullQueue): number | undefined {
   return queue.kind === "pulling" ? queue.pulls : undefined;
 }
 
-/** True if the pull under way has been silent for that long. */
+/** True if the pull in flight has been pending for at least `silentMs`. */
 export function isSilent(queue: PullQueue, silentMs: number, nowMs: number): boolean {
   return queue.kind === "pulling" && nowMs - queue.startedAtMs >= silentMs;
 }
 
-/** Returns the queue after the event. A number of `pullUnderWay` that is new is a pull to start. */
+/** Returns the queue after an event. If `pullUnderWay` has a new number, start that pull. */
 export function nextQueue(queue: PullQueue, event: PullQueueEvent, timing: PullTiming): PullQueue {
   if (queue.kind === "stopped" || event.kind === "stop") {
     return STOPPED;
@@ -138,13 +139,15 @@ function afterAnswer(queue: Pulling, hasMore: boolean, timing: PullTiming): Pull
     : afterPull(queue, timing);
 }
 
-/** The queue where only callers may have asked for another pull. */
+/**
+ * Returns the state after a pull if no immediate pull follows: waiting callers get a spaced one.
+ */
 function afterPull(queue: Pulling, timing: PullTiming): PullQueue {
   const { pulls, lastCalledAtMs } = queue;
   return queue.isCalled ? space(queue, timing) : { kind: "idle", pulls, lastCalledAtMs };
 }
 
-/** Starts the pull of callers, or puts it off until the spacing is over. */
+/** Starts a pull for waiting callers, or defers it until the spacing has elapsed. */
 function space({ pulls, lastCalledAtMs }: Started, timing: PullTiming): PullQueue {
   const startsAtMs = lastCalledAtMs + timing.spacingMs;
   return startsAtMs <= timing.nowMs

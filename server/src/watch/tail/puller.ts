@@ -13,23 +13,23 @@ import {
   pullUnderWay,
 } from "./pull-queue.js";
 
-/** The update that one pull brought. */
+/** The outcome of one successful pull. */
 export interface PullUpdate {
   /** The head of the log. */
   readonly head: Revision;
-  /** True if the log goes on after what this pull brought. */
+  /** True if the log has more events than this pull returned. */
   readonly hasMore: boolean;
 }
 
-/** The parts that a puller works with. */
+/** The dependencies of `Puller`. */
 interface PullerEnvironment {
   readonly clock: Clock;
-  /** The least time between two pulls that only Syncs ask for, in ms. */
+  /** The minimum interval between pulls that only Syncs requested, in ms. */
   readonly spacingMs: number;
   readonly counters: { pulls: number; pullsFailed: number };
   /** Reads the log from where the last pull ended. */
   readonly pull: () => Promise<PullResult>;
-  /** Takes in an answer. If it throws, the pull counts as failed. */
+  /** Applies a pull's result. If it throws, the pull counts as failed. */
   readonly ingest: (result: PullResult) => PullUpdate;
 }
 
@@ -39,13 +39,13 @@ interface Waiter {
   readonly reject: (error: unknown) => void;
 }
 
-/** Pulls the log of one partition as its queue decides, and answers who waits for a pull. */
+/** Runs the pulls that `pull-queue.ts` schedules for a partition and resolves their waiters. */
 export class Puller {
   readonly #partition: number;
   readonly #environment: PullerEnvironment;
   readonly #alarm: Alarm;
   #queue: PullQueue = NO_PULLS;
-  // By the number of the pull that answers them: the one under way, and the one after it.
+  // Keyed by pull number. There are at most two entries: the pull in flight and the next one.
   readonly #waiters = new Map<number, Waiter>();
 
   constructor(partition: number, environment: PullerEnvironment) {
@@ -61,7 +61,7 @@ export class Puller {
     this.#move({ kind: "request" });
   }
 
-  /** Returns the head of the log, read by a pull that starts after this call. Rejects when it fails. */
+  /** Returns the log's head from a pull that starts after this call. Rejects if that pull fails. */
   headAfterNow(): Promise<Revision> {
     const pull = answeringPull(this.#queue);
     if (pull === undefined) {
@@ -73,7 +73,7 @@ export class Puller {
     return waiter.promise;
   }
 
-  /** Gives up on a pull that has been silent for too long; its answer is ignored. */
+  /** Abandons a pull that has been pending for `silentMs`. Its late result is ignored. */
   abandonSilentPull(silentMs: number): void {
     const pull = pullUnderWay(this.#queue);
     if (
@@ -84,7 +84,7 @@ export class Puller {
     }
   }
 
-  /** Starts no more pulls. Waiting callers are told that the store is away. */
+  /** Stops pulling and rejects all waiters with `StoreUnavailableError`. */
   stop(): void {
     this.#move({ kind: "stop" });
     for (const pull of this.#waiters.keys()) {
@@ -164,7 +164,7 @@ function createWaiter(): Waiter {
     resolve = settle;
     reject = fail;
   });
-  // Nobody may be left waiting when it fails.
+  // Avoid an unhandled rejection if nothing awaits the promise any more.
   promise.catch(() => undefined);
   return { promise, resolve, reject };
 }

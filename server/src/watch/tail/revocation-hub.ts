@@ -7,20 +7,21 @@ import type { WatchCodec } from "./watch-codec.js";
 import type { WatchOptions } from "./watch-options.js";
 
 /*
- * Follows the log for all watchers of a replica. However many there are, each partition of
- * the log is followed once, each event is encoded once, and each frame is put
- * together once.
+ * Follows the revocation log for all watchers of an authority instance. However many watchers there
+ * are, each partition is followed once, each event is encoded once, and each frame is built once.
  *
- * Three things start a pull: a notification from the store, which makes revocations
- * arrive within milliseconds and may be lost without harm; a timer, which
- * bounds how late they are if every notification is lost; and a Sync, which needs to
- * know the head as it is now. The timer pulls all partitions in one turn of the
- * event loop, so that a pipelining store sends one write.
+ * Three things trigger a pull:
  *
- * Watchers are told of new events at once. `stream/stream-pacer.ts` decides when each of them writes.
+ * - A notification from the store delivers revocations within milliseconds. It may be lost.
+ * - A timer bounds the delay if all notifications are lost. It pulls all partitions in one turn of
+ *   the event loop, so that a pipelining store sends them in one write.
+ * - A Sync needs the current head.
+ *
+ * Watchers are woken as soon as there are new events, and `stream/stream-pacer.ts` decides when
+ * each of them writes.
  */
 
-/** The parts that a hub works with. */
+/** The dependencies of `RevocationHub`. */
 interface RevocationHubEnvironment {
   readonly log: RevocationLog;
   readonly clock: Clock;
@@ -53,7 +54,7 @@ export class RevocationHub {
     );
   }
 
-  /** Starts following. Calling it twice does nothing more. */
+  /** Starts following the log. A second call has no effect. */
   start(): void {
     if (this.#unsubscribe !== undefined) {
       return;
@@ -64,7 +65,7 @@ export class RevocationHub {
     this.#pullAll();
   }
 
-  /** Stops following and ends what is pending. Watchers are ended by their registry. */
+  /** Stops following the log and fails pending pulls. `WatcherRegistry` closes the watchers. */
   stop(): void {
     this.#unsubscribe?.();
     this.#pullTimer?.cancel();
@@ -84,8 +85,8 @@ export class RevocationHub {
   }
 
   /**
-   * Counts the events that were appended after a position, as this replica last read the
-   * log. A partition whose log began anew since counts none.
+   * Counts the events after a position, as of the last pull. Partitions whose generation has
+   * changed are not counted.
    */
   lagOf(position: readonly Revision[]): number {
     let events = 0;
@@ -99,8 +100,8 @@ export class RevocationHub {
   }
 
   /**
-   * Reads the heads, each by a pull that starts after this call. A partition
-   * that has not answered within `timeoutMs`, or whose pull failed, is missing.
+   * Reads each partition's head with a pull that starts after this call. A partition is omitted if
+   * its pull fails or takes longer than `timeoutMs`.
    */
   async headsAfterNow(timeoutMs: number): Promise<ReadonlyMap<number, Revision>> {
     return await gather(
@@ -109,7 +110,7 @@ export class RevocationHub {
     );
   }
 
-  /** Calls `listener` after news was published. Returns what unsubscribes. */
+  /** Calls `listener` whenever a partition has new events. Returns a function that unsubscribes. */
   onPublish(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => {
@@ -136,8 +137,8 @@ export class RevocationHub {
 }
 
 /**
- * Collects the answers, by index, until all have settled or `timeoutMs` is over.
- * An answer that failed or is late is missing.
+ * Collects the results by index until all promises have settled or `timeoutMs` has elapsed.
+ * Rejected and late promises are omitted.
  */
 export async function gather<Value>(
   promises: readonly Promise<Value>[],
@@ -165,6 +166,6 @@ export async function gather<Value>(
         });
     }
   });
-  // A late answer must not change what the caller already works with.
+  // Return a copy, so that a late result cannot change the map that the caller is using.
   return new Map(answers);
 }

@@ -1,13 +1,13 @@
 import type { RingEntry } from "./event-ring.js";
 
-/** The tenants whose events a receiver is told (P-109). */
+/** The tenants whose events a client receives (P-109). */
 export type Coverage = "every-tenant" | readonly string[];
 
-/** The choice of events that a receiver asked for. */
+/** Selects the events that a client receives. */
 export interface TenantFilter {
-  /** Equal for equal filters, so that frames are shared. */
+  /** A cache key that is the same for equal filters, so that their watchers can share frames. */
   readonly key: string;
-  /** The tenants that it admits. */
+  /** The tenants whose events pass the filter. */
   readonly coverage: Coverage;
   admits(entry: RingEntry): boolean;
 }
@@ -15,8 +15,8 @@ export interface TenantFilter {
 const EVERY_TENANT: TenantFilter = { key: "", coverage: "every-tenant", admits: () => true };
 
 /**
- * Creates the filter for these tenants. Undefined means every tenant, and an empty list means
- * none. An event that concerns all tenants passes every filter.
+ * Creates the filter for these tenants. Undefined means every tenant, and an empty list means none.
+ * An event that applies to all tenants passes every filter.
  */
 export function createTenantFilter(tenantIds: readonly string[] | undefined): TenantFilter {
   if (tenantIds === undefined) {
@@ -24,7 +24,7 @@ export function createTenantFilter(tenantIds: readonly string[] | undefined): Te
   }
   const admitted = new Set(tenantIds);
   return {
-    // As JSON, so that no choice of ids makes two filters look the same.
+    // Use JSON, so that different lists of ids can never produce the same key.
     key: JSON.stringify([...admitted].sort()),
     coverage: [...admitted],
     admits: ({ tenantId }) => tenantId === undefined || admitted.has(tenantId),

@@ -2,18 +2,18 @@ import type { RevocationEvent } from "../../session/event.js";
 import type { Revision } from "../../session/revision.js";
 import type { Coverage } from "./tenant-filter.js";
 
-/** A stretch of one partition's log without a hole. */
+/** A contiguous range of one partition's log. */
 export interface EventRange {
-  /** The stretch starts right after this revision. */
+  /** The range starts right after this revision. */
   readonly fromExclusive: Revision;
-  /** The last revision of the stretch; equal to `fromExclusive` where nothing happened. */
+  /** The last revision in the range. It equals `fromExclusive` if the range is empty. */
   readonly through: Revision;
 }
 
 /** The reason for which a position could not be resumed. */
 export type ResetReason = "too-old" | "history-forked";
 
-/** Partitions that go on at another place, all for the same reason. */
+/** The new revisions of partitions that were reset for the same reason. */
 interface PositionReset {
   readonly at: readonly Revision[];
   readonly reason: ResetReason;
@@ -28,18 +28,18 @@ interface Opening {
 }
 
 /**
- * Encodes the messages of the watch. The wire format is not known in this folder;
- * `rpc/wire/event-codec.ts` implements it.
+ * Encodes the messages of the watch stream. This folder is independent of the wire format, which
+ * `rpc/wire/event-codec.ts` implements.
  */
 export interface WatchCodec {
   /**
-   * Encodes one event as the field of a message, with its tag and length, so that a
-   * frame is put together by copying bytes and never by encoding again.
+   * Encodes one event as a protobuf field, including its tag and length, so that frames can be
+   * built by copying bytes.
    */
   encodeEvent(event: RevocationEvent): Uint8Array;
-  /** Encodes one message with a range, and events that `encodeEvent` made. */
+  /** Encodes a batch message from a range and events that `encodeEvent` has encoded. */
   batch(range: EventRange, events: readonly Uint8Array[]): Uint8Array;
-  /** Makes one message of those that `batch` made for different partitions. */
+  /** Merges the `batch` messages of different partitions into one message. */
   join(batches: readonly Uint8Array[]): Uint8Array;
   progress(ranges: readonly EventRange[]): Uint8Array;
   opened(opening: Opening): Uint8Array;

@@ -1,69 +1,69 @@
-/** The limits and intervals of the watch. */
+/** The limits and intervals of the revocation watch streams. */
 export interface WatchOptions {
-  /** The staleness bound L in ms. Intervals that a client relies on are fractions of it. */
+  /** The staleness bound L in ms. The intervals that clients rely on are fractions of it. */
   readonly maxStalenessMs: number;
   /**
-   * Events kept in memory for each partition. A watcher further behind reads
-   * the store. Raising it costs about 300 B an event and partition.
+   * The number of recent events buffered in memory per partition. A watcher that is further behind
+   * reads from the store. Each buffered event takes about 300 bytes.
    *
    * @default 4096
    */
   readonly ringCapacity: number;
   /**
-   * The interval at which every partition is pulled without a notification, in ms. It is
-   * the latency where all notifications are lost.
+   * How often every partition's log is polled, in ms. This bounds the delivery delay if all Pub/Sub
+   * notifications are lost.
    *
    * @default 100
    */
   readonly pullIntervalMs: number;
   /**
-   * The least time between two pulls of a partition that Syncs ask for, in ms.
-   * It bounds what Syncs can cost the store, whoever calls.
+   * The minimum interval between log reads of one partition that Syncs trigger, in ms. It bounds
+   * the load that Syncs put on the store, however many clients send them.
    *
    * @default 20
    */
   readonly syncPullSpacingMs: number;
   /**
-   * The streams that may write in one turn of the event loop, at least.
-   * Raising it makes calls wait longer while news goes out.
+   * The lower bound on how many streams may write in one turn of the event loop. A higher value
+   * delays other calls for longer while events are being sent.
    *
    * @default 32
    */
   readonly streamsPerTurnMin: number;
   /**
-   * The most streams held at once. Each costs a few KB and a share of the event loop.
+   * The maximum number of open watch streams. Each takes a few KB and some event loop time.
    *
    * @default 10000
    */
   readonly watchersMax: number;
   /**
-   * The age at which a stream is asked to reconnect, in ms, so that load spreads
-   * again after a scale-out. Each stream takes up to 10 % off.
+   * The age at which a stream is asked to reconnect, in ms, so that load rebalances after a
+   * scale-out. Each stream's age limit is shortened by up to 10 % of jitter.
    *
    * @default 1800000
    */
   readonly watchAgeMaxMs: number;
   /**
-   * The window over which clients of an aged stream reconnect, in ms.
+   * The time that a client has to reconnect after its stream reaches the maximum age, in ms.
    *
    * @default 5000
    */
   readonly reconnectWithinMs: number;
 }
 
-/** The most events in one message. Below the size where one message delays others. */
+/** The maximum number of events per message, so that one message does not delay others. */
 export const FRAME_EVENTS_MAX = 256;
 
-/** The most bytes of events in one message, but for a single event that is larger. */
+/** The maximum size of the events in one message. A single larger event is sent on its own. */
 export const FRAME_BYTES_MAX = 32 * 1024;
 
-/** The most events that one pull of the tail asks for. The store allows no more. */
+/** The maximum number of events per pull, which is also the store's limit. */
 export const PULL_EVENTS_MAX = 1000;
 
-/** The most events in the answer to one Sync. The contract states it. */
+/** The maximum number of events in a Sync response, as documented in the .proto file. */
 export const SYNC_EVENTS_MAX = 1000;
 
-/** Fills in what is not given. */
+/** Fills in the defaults of omitted options. */
 export function resolveWatchOptions(
   options: Pick<WatchOptions, "maxStalenessMs"> & Partial<WatchOptions>,
 ): WatchOptions {
