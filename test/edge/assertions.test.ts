@@ -100,7 +100,7 @@ describe("an assertion (S-63)", () => {
       clock.shiftMs += BOUND_MS;
       return (await verdict(ask("orders", token))) === "503 unavailable";
     });
-    expect(complaints).toContainEqual(expect.stringContaining("lets no answer be kept"));
+    expect(complaints).toContainEqual(expect.stringContaining("the validation may not be cached"));
     expect(await verdict(ask("user", token))).toBe("200 ada");
   });
 

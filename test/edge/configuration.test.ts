@@ -10,16 +10,19 @@ import { ISSUER, startWorld, verdict } from "./world.js";
 
 describe("the file of an edge", () => {
   it.for<[object, string]>([
-    [{ rules: { a: { minaal: 2 } } }, "rules.a.minaal: there is no such key"],
+    [{ rules: { a: { minaal: 2 } } }, "unknown key rules.a.minaal"],
     [{ rules: { a: { min_aal: null } } }, "rules.a.min_aal is null"],
-    [{ rules: { a: { session: "optional", min_aal: 2 } } }, "without requirements"],
-    [{ assertions: undefined }, "rules.orders.audience: it needs the section assertions"],
+    [{ rules: { a: { session: "optional", min_aal: 2 } } }, "a rule without min_aal, max_auth_age"],
+    [{ assertions: undefined }, "rules.orders.audience requires a top-level assertions section"],
     [
       { assertions: { issuer: ISSUER, key_files: ["edge.yaml"] } },
-      "key_files[0]: it must be a private Ed25519 key",
+      "key_files[0]: the file must contain an Ed25519 private key",
     ],
-    [{ assertions: { issuer: ISSUER, key_files: ["a.pem", "a.pem"] } }, "the keys must differ"],
-    [{ express_session: { secret_files: ["empty"] } }, "secret_files[0]: it is empty"],
+    [
+      { assertions: { issuer: ISSUER, key_files: ["a.pem", "a.pem"] } },
+      "lists the same key more than once",
+    ],
+    [{ express_session: { secret_files: ["empty"] } }, "secret_files[0]: the file is empty"],
     [{ cookie: { name: "session" } }, "begins with __Host-"],
     [{ csrf: { trusted_origins: ["shop.example/"] } }, "expected lower-case origins"],
   ])("is rejected with a message that names the mistake: %j", async ([keys, told]) => {
@@ -54,7 +57,7 @@ describe("the file of an edge", () => {
     configure({ tenant: "globex" });
 
     expect(await verdict(ask("user", token))).toBe("403 insufficient-aal");
-    expect(complaints).toEqual([expect.stringContaining("need a restart")]);
+    expect(complaints).toEqual([expect.stringContaining("restart the edge to apply this change")]);
   });
 });
 

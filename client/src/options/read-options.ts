@@ -66,9 +66,8 @@ function shaped<Options>(shape: Shape<Options>, prefix: string): Kind<Options> {
 
 function unknownOption(prefix: string, name: string, shape: object): InvalidArgumentError {
   const valid = `Valid options: ${namesOf(shape)}`;
-  if (NAME_SHAPE.test(name)) {
-    return argumentError(prefix + name, `Unknown option "${prefix}${name}". ${valid}`);
-  }
+  const shown = NAME_SHAPE.test(name) ? prefix + name : undefined;
+  if (shown !== undefined) return argumentError(shown, `Unknown option "${shown}". ${valid}`);
   const hidden = `its name has ${name.length} characters and is hidden because it may be a secret`;
   return argumentError(
     `an unknown option of ${prefix}…`,
