@@ -181,7 +181,7 @@ export interface Session {
   idleExpiresAt: Timestamp | undefined;
   /** When the session expires regardless of activity. */
   absoluteExpiresAt: Timestamp | undefined;
-  /** When UpdateSession last changed the session, or else when it was created. */
+  /** When the session was last updated or its token was rotated. Activity does not change it. */
   updatedAt: Timestamp | undefined;
   /** Starts at 1 and increases by one with each change to the session's data. */
   version: bigint;

@@ -241,7 +241,7 @@ export interface Session {
   absoluteExpiresAt?:
     | Timestamp
     | undefined;
-  /** When UpdateSession last changed the session, or else when it was created. */
+  /** When the session was last updated or its token was rotated. Activity does not change it. */
   updatedAt?:
     | Timestamp
     | undefined;
