@@ -277,26 +277,33 @@ describe("the transport", () => {
     expect(check.stdout).toContain("SERVING");
   });
 
-  it.each(["without callers", "without TLS"])("serves loopback only %s", async (what) => {
-    const files = new Files("exposed");
-    const child = startChild("server/src/main.ts", {
-      env: {
-        COATCHECK_LISTEN: "0.0.0.0:0",
-        COATCHECK_REDIS_URL: "redis://127.0.0.1:1",
-        ...(what === "without TLS"
-          ? { COATCHECK_CONFIG: configuration.path }
-          : {
-              COATCHECK_TLS_CERT: files.certPath,
-              COATCHECK_TLS_KEY: files.keyPath,
-              COATCHECK_TLS_CLIENT_CA: files.clientCaPath,
-            }),
-      },
-    });
-    closing.push(() => child.kill().then(() => undefined));
+  it.each(["without callers", "without TLS"])(
+    "refuses to listen on a non-loopback address %s",
+    async (what) => {
+      const files = new Files("exposed");
+      const child = startChild("server/src/main.ts", {
+        env: {
+          COATCHECK_LISTEN: "0.0.0.0:0",
+          COATCHECK_REDIS_URL: "redis://127.0.0.1:1",
+          ...(what === "without TLS"
+            ? { COATCHECK_CONFIG: configuration.path }
+            : {
+                COATCHECK_TLS_CERT: files.certPath,
+                COATCHECK_TLS_KEY: files.keyPath,
+                COATCHECK_TLS_CLIENT_CA: files.clientCaPath,
+              }),
+        },
+      });
+      closing.push(() => child.kill().then(() => undefined));
 
-    expect(await child.exited).toMatchObject({ code: 2 });
-    expect(child.stderr).toContain("only loopback");
-  });
+      expect(await child.exited).toMatchObject({ code: 2 });
+      expect(child.stderr).toContain(
+        what === "without TLS"
+          ? "a non-loopback address needs TLS"
+          : "without configured callers, only loopback addresses are allowed",
+      );
+    },
+  );
 });
 
 describe("certificates that are replaced", () => {
@@ -369,7 +376,7 @@ describe("certificates that are replaced", () => {
     await eventually(async () => (await servedBy(authority.port)) === "another authority");
   });
 
-  it("with a mistake leave the old ones, with a line each and no key in it", async () => {
+  it("that are invalid leave the old ones in use and log one error each, without key material", async () => {
     const { authority, files, errors } = await startMutual("mistaken");
     const other = otherCa.issue({ names: SERVER_NAMES });
     const mistakes: (() => void)[] = [

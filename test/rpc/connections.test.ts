@@ -188,7 +188,7 @@ describe("metadata of more than 8 kB", () => {
     "/grpc.health.v1.Health/List",
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
     "/no.such.Service/Method",
-  ])("is refused as soon as it is there, before any message: %s", async (path) => {
+  ])("is rejected with its size and the limit before any message arrives: %s", async (path) => {
     const connection = connectHttp2(`http://${authority.address}`);
     closers.push(() => {
       connection.destroy();
@@ -197,6 +197,9 @@ describe("metadata of more than 8 kB", () => {
     const headers = await answered;
 
     expect(headers["grpc-status"]).toBe("8");
+    expect(decodeURI(String(headers["grpc-message"]))).toMatch(
+      /^The request metadata has 9\d{3} bytes, but metadata_bytes_max allows 8192; send less/,
+    );
     const details = Buffer.from(String(headers["grpc-status-details-bin"]), "base64");
     const [info] = Status.decode(details).details;
     expect(ErrorInfo.decode(info?.value ?? Buffer.alloc(0)).reason).toBe("OVERLOADED");

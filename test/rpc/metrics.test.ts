@@ -390,7 +390,7 @@ describe("the metrics listener", () => {
     expect(await post(address)).toBe(405);
   });
 
-  it("says nothing of an error but that there was one (S-44)", async () => {
+  it("responds with an empty 500 to an error and logs only its stack (S-44)", async () => {
     const lines: string[] = [];
     await start({
       createStore: (options) => {
@@ -414,7 +414,9 @@ describe("the metrics listener", () => {
 
     expect(answer).toEqual({ status: 500, contentType: "", text: "" });
     expect(lines).toEqual([
-      expect.stringMatching(/^\{"at":"Error \| at .*the metrics cannot be read$/),
+      expect.stringMatching(
+        /^\{"at":"Error \| at .*collecting the metrics failed, so the scrape gets HTTP status 500$/,
+      ),
     ]);
     expect(lines.join()).not.toContain("canary-");
   });
@@ -463,12 +465,12 @@ describe("the metrics listener", () => {
     }
   });
 
-  it("refuses an address that is taken, and leaves nothing behind", async () => {
+  it("fails to start and cleans up if its port is in use", async () => {
     await start();
     const port = Number((authority.metricsAddress ?? "").split(":")[1]);
 
     await expect(createAuthority({ metricsListen: { host: "127.0.0.1", port } })).rejects.toThrow(
-      `Cannot serve metrics on 127.0.0.1:${port}: the address cannot be had`,
+      `Cannot serve metrics on 127.0.0.1:${port}: the port is already in use (EADDRINUSE); choose another address`,
     );
   });
 });
@@ -545,7 +547,7 @@ describe("metrics for other machines", () => {
 });
 
 describe("metrics for strangers", () => {
-  it("are refused without certificates for clients, unless somebody asked for it", async () => {
+  it("are not served without client certificates unless plaintext is explicitly allowed", async () => {
     await start();
 
     await expect(createAuthority({ metricsListen: { host: "0.0.0.0", port: 0 } })).rejects.toThrow(

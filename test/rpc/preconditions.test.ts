@@ -155,7 +155,7 @@ describe("a precondition that is met, or absent", () => {
     expect((await api.revoke({ target, ...met })).found).toBe(true);
   });
 
-  it("of a subject needs a tenant, or it is refused as the field it is", async () => {
+  it("with a subject but no tenant is rejected as an invalid subject field", async () => {
     const target = { $case: "sessionId", value: sessionId } as const;
     const calls = [
       api.get(sessionId, { subject }),

@@ -80,11 +80,11 @@ describe("start", () => {
     ).rejects.toThrow("with the memory store, only loopback addresses are allowed");
   });
 
-  it("refuses an address that is taken, with a sentence", async () => {
+  it("explains that the address is in use if the port is taken", async () => {
     const { port } = await start();
 
     await expect(createAuthority({ listen: { host: "127.0.0.1", port } })).rejects.toThrow(
-      `Cannot listen on 127.0.0.1:${port}`,
+      `Cannot listen on 127.0.0.1:${port}: the address is already in use; stop the other process`,
     );
   });
 

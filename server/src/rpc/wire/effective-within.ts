@@ -15,7 +15,7 @@ import { millisToDuration } from "../../codec/convert.js";
  * sees no new revocations and keeps granting leases. `replacedForMs` accounts for this.
  */
 
-/** The greatest clock-rate error of either side (ρ in docs/protocol/leases.md). */
+/** The greatest clock-rate error of either side (ρ in docs/guarantees.md). */
 const CLOCK_RATE_ERROR = 0.0005;
 
 /** Returns how long a cache may still accept a revoked session, rounded up to whole ms. */

@@ -213,7 +213,7 @@ describe("a replica whose event loop is late", () => {
 });
 
 describe("a caller with too many calls in flight", () => {
-  it("is refused at its limit, and nobody else is", () => {
+  it("is rejected at its own limit without affecting other callers", () => {
     const overload = make({ callsPerCallerMax: 3 });
     hold(overload, 2, "greedy");
     expect(refusal(overload, "validate", "greedy")).toBeUndefined();

@@ -188,7 +188,7 @@ describe("a caller is counted", () => {
 });
 
 describe("held streams", () => {
-  it("are at most as many as the limit, for each key, until one ends", async () => {
+  it("are rejected at the limit for their key until one of them ends", async () => {
     const streams = new HeldStreams(2);
     const ends: (() => void)[] = [];
     async function serve(): Promise<void> {

@@ -100,7 +100,7 @@ describe("Watcher", () => {
     expect(bench.ends).toEqual([]);
   });
 
-  it("does not open where no partition answers", async () => {
+  it("fails to open if no partition can be read in time", async () => {
     const bench = new WatchBench();
     for (let partition = 0; partition < 16; partition += 1) bench.log.broken.add(partition);
     await bench.start();

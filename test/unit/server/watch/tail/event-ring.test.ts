@@ -47,7 +47,7 @@ describe("EventRing", () => {
     expect(ring.locate(at(12, 6))).toBe("before");
   });
 
-  it("refuses a hole and a change of generation", () => {
+  it("rejects an event after a gap or from another generation", () => {
     const ring = filled(4, 2);
 
     expect(() => {
