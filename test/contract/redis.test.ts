@@ -6,14 +6,14 @@ import { withLeastRights } from "../support/least-rights.js";
 import { describeRevocationLog } from "./revocation-log.contract.js";
 import { describeSessionStore } from "./session-store.contract.js";
 
-// With a user that has the documented rights and no others, so that none of them is missing.
+// Run as a Redis user with exactly the documented permissions, to prove that they are sufficient.
 let url: string;
 
 beforeAll(async () => {
   url = await withLeastRights(inject("redisUrl"));
 });
 
-// With Pub/Sub: the contract has cases for notifications.
+// Enable Pub/Sub, because the contract tests notifications.
 const createHarness: CreateHarness = async function createHarness(options) {
   return await createRedisHarness(url, {
     pubSub: true,

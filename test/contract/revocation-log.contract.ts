@@ -4,7 +4,7 @@ import type { ContractOptions, CreateHarness } from "../../fixtures/store-harnes
 import { describeLog } from "./cases/pull-revocations.js";
 import { contractCases } from "./world.js";
 
-/** Tests the contract of every revocation log. */
+/** Registers the tests that every implementation of the revocation log must pass. */
 export function describeRevocationLog(
   name: string,
   createHarness: CreateHarness,

@@ -9,12 +9,16 @@ import { SequenceRun, SessionNames } from "./sequences/sequence-run.js";
 import { sequenceOf, type Step } from "./sequences/step.js";
 import { PARTITION, START_MS } from "./world.js";
 
-// Cases say what both stores do where somebody thought of it. Random sequences find where they
-// differ. `npm run test:stores` takes 100,000 steps, `npm test` a slice of them.
+// The contract cases cover situations that were anticipated. Random sequences of operations find
+// other differences between the two stores. `npm run test:stores` runs 100,000 steps, and `npm
+// test` runs a small part of them.
 
 const STEPS_PER_SEQUENCE = 60;
 
-/** A fork loses events alone, and the records keep what they say: nothing is said again. */
+/**
+ * Disables the replay of lost revocations, so that a simulated failover loses only log events and
+ * leaves session records unchanged.
+ */
 const NO_MEMORY = { rememberForMs: 0 };
 
 async function opened(harness: StoreHarness): Promise<StoreHarness> {
@@ -23,7 +27,7 @@ async function opened(harness: StoreHarness): Promise<StoreHarness> {
   return harness;
 }
 
-/** Takes the same steps in both stores, and fails at the first answer that differs. */
+/** Runs the same steps on both stores, and fails at the first result that differs. */
 async function takeBoth(steps: readonly Step[]): Promise<number> {
   const names = new SessionNames();
   const memory = await opened(await createMemoryHarness());
@@ -40,20 +44,24 @@ async function takeBoth(steps: readonly Step[]): Promise<number> {
   }
 }
 
-describe("both stores", () => {
-  it("give the same answers to any sequence of operations", { timeout: 3_600_000 }, async () => {
-    const wanted = inject("storeSteps");
-    const property = fc.asyncProperty(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
-      taken += await takeBoth(steps);
-    });
-    let taken = 0;
+describe("the memory store and the Redis store", () => {
+  it(
+    "both stores return identical results for random sequences of operations",
+    { timeout: 3_600_000 },
+    async () => {
+      const wanted = inject("storeSteps");
+      const property = fc.asyncProperty(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
+        taken += await takeBoth(steps);
+      });
+      let taken = 0;
 
-    // Sequences are of any length, so their number is known at the end alone.
-    while (taken < wanted) {
-      const numRuns = Math.ceil((wanted - taken) / STEPS_PER_SEQUENCE);
-      await fc.assert(property, { seed: SEED + taken, numRuns, endOnFailure: true });
-    }
+      // Sequences vary in length, so keep generating them until enough steps have run.
+      while (taken < wanted) {
+        const numRuns = Math.ceil((wanted - taken) / STEPS_PER_SEQUENCE);
+        await fc.assert(property, { seed: SEED + taken, numRuns, endOnFailure: true });
+      }
 
-    process.stdout.write(`both stores gave the same answers to ${taken} operations\n`);
-  });
+      process.stdout.write(`both stores returned identical results for ${taken} operations\n`);
+    },
+  );
 });

@@ -37,7 +37,7 @@ import { describeUpdate } from "./cases/update-session.js";
 import { describeValidate } from "./cases/validate-session.js";
 import { contractCases } from "./world.js";
 
-/** Tests the contract of every session store. */
+/** Registers the tests that every implementation of the session store must pass. */
 export function describeSessionStore(
   name: string,
   createHarness: CreateHarness,

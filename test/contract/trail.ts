@@ -2,10 +2,10 @@ import type { AuditEntry, AuditStream } from "#server/store/audit-trail.js";
 
 import { PARTITION, type World } from "./world.js";
 
-/** The call that makes the changes of these cases. */
+/** The method and caller that these tests record in the audit trail. */
 export const AUDIT = { method: "coatcheck.v1.SessionService/Anything", caller: "identity" };
 
-/** Reads a trail whole, newest first. */
+/** Reads one audit stream completely, newest first. */
 export async function trail(
   world: World,
   stream: AuditStream = "audit",
@@ -14,7 +14,7 @@ export async function trail(
   return (await world.store.audit.read(query)).entries;
 }
 
-/** Has calls refused, with these event ids. */
+/** Appends an audit entry for a denied call under each of these event ids. */
 export async function denied(
   world: World,
   eventIds: readonly string[],

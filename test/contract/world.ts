@@ -22,7 +22,8 @@ import { expect, it } from "vitest";
 import type { ContractOptions, CreateHarness, StoreHarness } from "../../fixtures/store-harness.js";
 
 /**
- * The instant at which every case begins, in the far future: the store's time stands still there.
+ * The store's time at the start of every test. It is far in the future, so the store's clock stays
+ * frozen until a test moves it.
  */
 export const START_MS = 4_102_444_800_000;
 
@@ -30,14 +31,14 @@ export const TENANT = "acme";
 export const SUBJECT = "alice";
 export const PARTITION = subjectPartition(TENANT, SUBJECT);
 
-/** Any subject of the tenant whose sessions are in a partition. */
+/** Returns a subject of the test tenant whose sessions are stored in `partition`. */
 export function subjectOf(partition: number): string {
   for (let number = 0; ; number += 1) {
     if (subjectPartition(TENANT, `s${number}`) === partition) return `s${number}`;
   }
 }
 
-/** The part of a session that a caller remembers: enough to present its token. */
+/** The session id and token digest that a test needs in order to present a token. */
 export interface Ticket {
   readonly sessionId: string;
   readonly tokenDigest: string;
@@ -49,12 +50,12 @@ type CreateOverrides = Partial<Omit<CreateCommand, "policy">> & {
   readonly policy?: Partial<SessionPolicy>;
 };
 
-/** A digest of a token that nobody has seen before. */
+/** Returns the digest of a new random token. */
 export function freshDigest(): string {
   return createHash("sha256").update(randomBytes(16)).digest("hex");
 }
 
-/** A request record; the same words give the same record. */
+/** Builds an idempotency record. Equal arguments produce equal records. */
 export function request(key: string, argumentsDigest = "arguments"): RequestRecord {
   return { key: shortDigest(key), argumentsDigest: shortDigest(argumentsDigest) };
 }
@@ -63,7 +64,7 @@ function shortDigest(text: string): string {
   return createHash("sha256").update(text).digest("base64url").slice(0, 22);
 }
 
-/** The cause of revocations in these tests, unless a test says otherwise. */
+/** Returns the default revocation details for these tests. */
 export function cause(reason: RevocationReason = "admin"): RevocationCause {
   return {
     reason,
@@ -73,7 +74,10 @@ export function cause(reason: RevocationReason = "admin"): RevocationCause {
   };
 }
 
-/** One store in one test, in domain verbs. Everything happens to one subject in one partition. */
+/**
+ * Wraps one test's store with shorthand session operations. By default they all use the same
+ * tenant, subject and partition.
+ */
 export class World {
   readonly store: Store;
   readonly #harness: StoreHarness;
@@ -94,7 +98,7 @@ export class World {
     return new World(harness, head);
   }
 
-  /** Uses a store as it is: its clock is not set. */
+  /** Wraps an existing store without setting its clock. */
   static async join(harness: StoreHarness): Promise<World> {
     return new World(harness, (await harness.store.log.pull(PARTITION, undefined, 1)).head);
   }
@@ -104,13 +108,13 @@ export class World {
     await this.#harness.setNow(PARTITION, START_MS + offsetMs);
   }
 
-  /** Sets the clock, and lets the reaper see to all that is due then. */
+  /** Sets the clock, then runs the reaper on the sessions that are due. */
   async reapAt(offsetMs: number): Promise<void> {
     await this.at(offsetMs);
     await this.store.sessions.reap(PARTITION, 100);
   }
 
-  /** Lets time pass for the process that uses the store. */
+  /** Advances the clock of the process that uses the store, not the store's own clock. */
   async elapse(ms: number): Promise<void> {
     await this.#harness.elapse(ms);
   }
@@ -136,7 +140,7 @@ export class World {
     return (await this.store.log.pull(PARTITION, undefined, 1)).head;
   }
 
-  /** Every event since the test began, however many pulls that takes. */
+  /** Returns all log events since `from`, which defaults to the start of the test. */
   async events(from = this.#start): Promise<readonly RevocationEvent[]> {
     const events: RevocationEvent[] = [];
     let position = from;
@@ -174,7 +178,7 @@ export class World {
     return await this.store.sessions.create(this.createCommand(overrides));
   }
 
-  /** Creates a session; one that is not created fails the test. */
+  /** Creates a session, and fails the test if the store rejects it. */
   async create(overrides: CreateOverrides = {}): Promise<Created> {
     return mustBe(await this.tryCreate(overrides), "created");
   }
@@ -193,7 +197,7 @@ export class World {
     };
   }
 
-  /** Asks in one turn, so that the questions share a step of the store. */
+  /** Starts all validations in the same event-loop turn, so that the store batches them. */
   async validateTogether(commands: readonly ValidateCommand[]): Promise<ValidateReply[]> {
     return await Promise.all(commands.map((command) => this.store.sessions.validate(command)));
   }
@@ -206,12 +210,12 @@ export class World {
     return (await this.validate(ticket, overrides)).outcome;
   }
 
-  /** The state in the record, whatever token or tenant. */
+  /** Returns the session's stored state without checking a token or tenant. */
   async state({ sessionId }: Pick<Ticket, "sessionId">): Promise<string> {
     return (await this.store.sessions.read(sessionId))?.state ?? "gone";
   }
 
-  /** Records a use now, as a validation in touch mode does. */
+  /** Validates the token in touch mode, which records activity. */
   async use(ticket: Ticket): Promise<ValidateReply> {
     return await this.validate(ticket, { touch: true });
   }
@@ -243,7 +247,7 @@ export class World {
     return await this.store.sessions.rotate(this.rotateCommand(ticket, trigger, overrides));
   }
 
-  /** Rotates and returns the successor; a refusal fails the test. */
+  /** Rotates the token and returns the new one. Fails the test if the store rejects it. */
   async rotate(
     ticket: Ticket,
     trigger: RotationTrigger,
@@ -346,14 +350,17 @@ export class World {
   }
 }
 
-/** Registers a case of the contract as a test with a store of its own. */
+/** Registers a contract case as a test that has its own store. */
 export type ContractCase = (
   name: string,
   body: (world: World) => Promise<void>,
   options?: Partial<StoreOptions>,
 ) => void;
 
-/** Makes the `test` function of a contract: one fresh store a test, closed whatever happens, exceptions left out. */
+/**
+ * Returns a contract's `test` function. Each test gets a fresh store that is always closed
+ * afterwards. Tests named in `except` are skipped.
+ */
 export function contractCases(
   createHarness: CreateHarness,
   { except = {} }: ContractOptions,
@@ -373,7 +380,7 @@ export function contractCases(
   };
 }
 
-/** Narrows a result to the kind the test is about; any other fails it. */
+/** Narrows a result to the expected kind, and fails the test if it has another kind. */
 export function mustBe<T extends { readonly kind: string }, K extends T["kind"]>(
   result: T,
   kind: K,

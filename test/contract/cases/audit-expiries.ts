@@ -15,10 +15,10 @@ async function entries(
   return (await world.store.audit.read(query)).entries;
 }
 
-/** The entries that expiries leave. */
+/** Tests the audit entries that are written when sessions expire. */
 export function describeExpiries(test: ContractCase): void {
-  describe("an expiry", () => {
-    test("is not told of a session that was revoked, by a cutoff too", async (world) => {
+  describe("auditing of expired sessions", () => {
+    test("no expiry is audited for a session that was revoked individually or with its tenant", async (world) => {
       await world.revoke(await world.create({ policy: FINAL }));
       await world.create({ policy: FINAL });
       await world.revokeTenant();
@@ -28,7 +28,7 @@ export function describeExpiries(test: ContractCase): void {
       expect(await entries(world)).toEqual([]);
     });
 
-    test("is told once in the audit trail, and not in the log", async (world) => {
+    test("an expiry is written once to the audit trail and never to the revocation log", async (world) => {
       const { sessionId } = await world.create({ policy: FINAL });
 
       for (const atMs of [1_000, 2_000, 60_000]) await world.reapAt(atMs);
@@ -45,7 +45,7 @@ export function describeExpiries(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("is told by a login that comes before the reaper", async (world) => {
+    test("a new login audits the expiry of the user's old session if the reaper has not run yet", async (world) => {
       const policy = { ...FINAL, maxSessionsPerSubject: 1 };
       const { sessionId } = await world.create({ policy });
       await world.at(1_000);
@@ -55,7 +55,7 @@ export function describeExpiries(test: ContractCase): void {
       expect(await entries(world)).toMatchObject([{ sessionId }]);
     });
 
-    test("is not told while the session can be recovered", async (world) => {
+    test("an idle expiry is not audited until the recovery window has closed", async (world) => {
       await world.create({ policy: RECOVERABLE });
 
       await world.reapAt(5_999);
@@ -65,7 +65,7 @@ export function describeExpiries(test: ContractCase): void {
       expect(await entries(world)).toMatchObject([{ reasonAdmin: "EXPIRED_IDLE" }]);
     });
 
-    test("is told at the absolute deadline, which cuts a recovery short", async (world) => {
+    test("an expiry is audited at the absolute deadline if that falls inside the recovery window", async (world) => {
       await world.create({ policy: { ...RECOVERABLE, absoluteTimeoutMs: 3_000 } });
 
       await world.reapAt(1_000);
@@ -75,7 +75,7 @@ export function describeExpiries(test: ContractCase): void {
     });
 
     test(
-      "displaces no change",
+      "expiry entries do not evict the audit entries of session changes",
       async (world) => {
         await world.create({ audit });
         for (let made = 0; made < 5; made += 1) await world.create({ subject: "", policy: FINAL });
@@ -89,7 +89,7 @@ export function describeExpiries(test: ContractCase): void {
     );
 
     test(
-      "leaves no entry where the trail is switched off, nor does a change",
+      "neither expiries nor changes are audited when the audit length is 0",
       async (world) => {
         await world.create({ audit, policy: FINAL });
 

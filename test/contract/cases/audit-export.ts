@@ -7,10 +7,10 @@ import { type ContractCase, PARTITION, type World } from "../world.js";
 const DAY_MS = 86_400_000;
 const CLAIM_MS = 10_000;
 
-/** The export of the audit trail: each entry is handed out until somebody has written it (S-45). */
+/** Tests audit export: an entry is redelivered until an exporter acknowledges it (S-45). */
 export function describeAuditExport(test: ContractCase): void {
-  describe("the export of the audit trail", () => {
-    test("hands out what there is, oldest first, and then what came since", async (world) => {
+  describe("audit export", () => {
+    test("the export returns audit entries oldest first, and later returns only new ones", async (world) => {
       await denied(world, ["e1", "e2", "e3"]);
 
       const first = await step(world, { limit: 2 });
@@ -22,7 +22,7 @@ export function describeAuditExport(test: ContractCase): void {
       expect(idsOf(await step(world))).toEqual(["e4"]);
     });
 
-    test("hands out again what nobody wrote, to another one once the claim is over", async (world) => {
+    test("unacknowledged audit entries go to another exporter once the first exporter's claim expires", async (world) => {
       await denied(world, ["e1"]);
       await step(world, { exporter: "dies" });
 
@@ -33,7 +33,7 @@ export function describeAuditExport(test: ContractCase): void {
       expect([claimed, idsOf(free)]).toEqual([undefined, ["e1"]]);
     });
 
-    test("never goes back for an exporter that is late", async (world) => {
+    test("a late acknowledgement does not move the audit export offset backwards", async (world) => {
       await denied(world, ["e1"]);
       const late = await step(world, { exporter: "late" });
       await denied(world, ["e2"]);
@@ -48,7 +48,7 @@ export function describeAuditExport(test: ContractCase): void {
     });
 
     test(
-      "counts what made room before it was written, and tells it until somebody wrote that",
+      "the export reports entries evicted before export until the exporter acknowledges the gap",
       async (world) => {
         await denied(world, ["written"]);
         const first = await step(world);
@@ -67,7 +67,7 @@ export function describeAuditExport(test: ContractCase): void {
     );
 
     test(
-      "counts what expired before it was written",
+      "the export counts audit entries that passed their retention before export as missed",
       async (world) => {
         await step(world);
         await denied(world, ["e1"]);
@@ -80,7 +80,7 @@ export function describeAuditExport(test: ContractCase): void {
     );
 
     test(
-      "counts nothing where nobody exports",
+      "evicted audit entries are not counted as missed if no exporter has ever run",
       async (world) => {
         await denied(world, ["e1", "e2", "e3", "e4", "e5"]);
 
@@ -90,7 +90,7 @@ export function describeAuditExport(test: ContractCase): void {
       { auditLength: 3 },
     );
 
-    test("keeps the streams apart", async (world) => {
+    test("session changes and denied calls are exported as separate audit streams", async (world) => {
       await denied(world, ["e1"]);
       await world.create({ audit: AUDIT, eventId: "created" });
 

@@ -6,7 +6,7 @@ import { type ContractCase, PARTITION, TENANT, type World } from "../world.js";
 
 const DAY_MS = 86_400_000;
 
-/** The shares of the audit trail: a flood pushes out its own entries alone (S-45). */
+/** Tests fair eviction: a caller that floods the audit trail evicts only its own entries (S-45). */
 export function describeAuditShares(test: ContractCase): void {
   describe("a full audit trail", () => {
     describeShares(test);
@@ -16,7 +16,7 @@ export function describeAuditShares(test: ContractCase): void {
 function describeShares(test: ContractCase): void {
   const LENGTH = { auditLength: 12 };
 
-  /** Changes of one caller in one tenant, as a flood makes them. */
+  /** Creates `count` audited sessions as one caller in one tenant. */
   async function change(world: World, who: Partial<Owner>, count: number): Promise<void> {
     const { caller = "identity", tenantId = TENANT } = who;
     for (let index = 0; index < count; index += 1) {
@@ -25,7 +25,7 @@ function describeShares(test: ContractCase): void {
   }
 
   test(
-    "loses nothing of a caller to the flood of another",
+    "a caller that floods the audit trail does not evict another caller's entries",
     async (world) => {
       await change(world, { caller: "quiet" }, 3);
       await change(world, { caller: "loud" }, 40);
@@ -36,7 +36,7 @@ function describeShares(test: ContractCase): void {
   );
 
   test(
-    "loses nothing of a tenant to the flood of another, from the same caller",
+    "a tenant that floods the audit trail does not evict the same caller's entries for another tenant",
     async (world) => {
       await change(world, { tenantId: "globex" }, 3);
       await change(world, { tenantId: "acme" }, 40);
@@ -47,7 +47,7 @@ function describeShares(test: ContractCase): void {
   );
 
   test(
-    "counts a caller as one, however many tenants it names",
+    "a caller cannot gain a larger share of the audit trail by using many tenants",
     async (world) => {
       await change(world, { caller: "quiet" }, 4);
       for (let index = 0; index < 30; index += 1) {
@@ -62,7 +62,7 @@ function describeShares(test: ContractCase): void {
   );
 
   test(
-    "shares the room among refused callers in the same way",
+    "a flood of denied calls from one caller does not evict another caller's denied-call entries",
     async (world) => {
       await denied(world, ["first"], { caller: "quiet" });
       await denied(world, Array.from({ length: 40 }, String), { caller: "loud" });
@@ -73,7 +73,7 @@ function describeShares(test: ContractCase): void {
   );
 
   test(
-    "gives a newcomer room from whoever has most, the oldest entry first",
+    "a new caller's audit entry evicts the oldest entry of the caller that has the most",
     async (world) => {
       await change(world, { caller: "loud" }, 12);
       const [newest, ...older] = await trail(world);
@@ -87,7 +87,7 @@ function describeShares(test: ContractCase): void {
   );
 
   test(
-    "counts right after entries have expired",
+    "audit entries deleted after their retention no longer count towards a caller's share",
     async (world) => {
       await change(world, { caller: "early" }, 10);
       await world.at(DAY_MS + 1);
@@ -106,7 +106,7 @@ interface Owner {
   readonly tenantId: string;
 }
 
-/** The number of entries of each caller and tenant. */
+/** Counts the audit entries for each combination of caller and tenant. */
 async function ownersIn(world: World, stream: AuditStream): Promise<Record<string, number>> {
   const owners: Record<string, number> = {};
   for (const { caller, tenantId } of await trail(world, stream)) {

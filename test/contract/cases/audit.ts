@@ -16,7 +16,9 @@ import {
 
 const DAY_MS = 86_400_000;
 
-/** The audit trail: who changed what, in the step that changes it (S-45). */
+/**
+ * Tests the audit trail, which records each change in the same atomic step as the change (S-45).
+ */
 export function describeAudit(test: ContractCase): void {
   describe("the audit trail", () => {
     describeChanges(test);
@@ -28,7 +30,7 @@ export function describeAudit(test: ContractCase): void {
 }
 
 function describeChanges(test: ContractCase): void {
-  test("has a creation with its tenant, subject, session and place in the log", async (world) => {
+  test("a session creation is audited with its tenant, subject, session id and log revision", async (world) => {
     const { sessionId, revision } = await world.create({ audit: AUDIT, eventId: "e1" });
 
     expect(await trail(world)).toEqual([
@@ -48,7 +50,7 @@ function describeChanges(test: ContractCase): void {
     ]);
   });
 
-  test("has each eviction of a creation beside the creation", async (world) => {
+  test("a creation that evicts a session writes audit entries for both the eviction and the creation", async (world) => {
     const oldest = await world.create({ policy: { maxSessionsPerSubject: 1 } });
     const newest = await world.create({ policy: { maxSessionsPerSubject: 1 }, audit: AUDIT });
 
@@ -63,13 +65,13 @@ function describeChanges(test: ContractCase): void {
     ]);
   });
 
-  test("has an anonymous creation without a subject", async (world) => {
+  test("the creation of an anonymous session is audited with an empty subject", async (world) => {
     await world.create({ subject: "", audit: AUDIT });
 
     expect(await trail(world)).toMatchObject([{ tenantId: TENANT, subject: "" }]);
   });
 
-  test("has a revocation with its reasons and the revision of its event", async (world) => {
+  test("a revocation is audited with its reason, initiator, admin note and log revision", async (world) => {
     const session = await world.create();
     const result = await world.revoke(session, { cause: cause("account-disabled"), audit: AUDIT });
 
@@ -87,7 +89,7 @@ function describeChanges(test: ContractCase): void {
     ]);
   });
 
-  test("has what a caller wrote, byte for byte: CRLF, escapes and other alphabets", async (world) => {
+  test("the audit trail preserves an admin note exactly, including CRLF, escape sequences and Unicode", async (world) => {
     const reasonAdmin = 'line\r\n\u001b[31mred {"a":1} Ünïcödé 🧥';
     const session = await world.create();
     await world.revoke(session, { cause: { ...cause(), reasonAdmin }, audit: AUDIT });
@@ -95,7 +97,7 @@ function describeChanges(test: ContractCase): void {
     expect(await trail(world)).toMatchObject([{ reasonAdmin }]);
   });
 
-  test("has an update, a rotation and a detected reuse", async (world) => {
+  test("an update, a token rotation and a detected token reuse each write an audit entry", async (world) => {
     const first = await world.create();
     await world.update(first, { audit: AUDIT, eventId: "update" });
     await world.rotate(first, "login", { audit: AUDIT, eventId: "rotate" });
@@ -109,7 +111,7 @@ function describeChanges(test: ContractCase): void {
     ]);
   });
 
-  test("has the end of a session that another replaced", async (world) => {
+  test('replacing an anonymous session at login is audited with the reason "replaced"', async (world) => {
     const anonymous = await world.create({ subject: "" });
     await world.store.sessions.replace({
       sessionId: anonymous.sessionId,
@@ -122,7 +124,7 @@ function describeChanges(test: ContractCase): void {
     expect(await trail(world)).toMatchObject([{ eventId: "replace", reason: "replaced" }]);
   });
 
-  test("has a cutoff once, with whom it is about", async (world) => {
+  test("revoking a subject, a tenant or all sessions writes one audit entry that names the scope", async (world) => {
     await world.create();
     await world.create();
     await world.revokeSubject({ audit: AUDIT });
@@ -139,7 +141,7 @@ function describeChanges(test: ContractCase): void {
     ]);
   });
 
-  test("has every session that a device revocation ended", async (world) => {
+  test("a device revocation audits the session on that device and no other", async (world) => {
     const here = await world.create();
     await world.create({ device: { id: "phone", ipAddress: "", userAgent: "" } });
     await world.store.sessions.revokeDevice(world.deviceCommand({ audit: AUDIT }));
@@ -149,7 +151,7 @@ function describeChanges(test: ContractCase): void {
 }
 
 function describeSilence(test: ContractCase): void {
-  test("has nothing of a call that changed nothing", async (world) => {
+  test("a call that changes nothing writes no audit entry", async (world) => {
     const session = await world.create();
     await world.revoke(session);
     await world.revoke(session, { audit: AUDIT });
@@ -160,7 +162,7 @@ function describeSilence(test: ContractCase): void {
     expect(await trail(world)).toEqual([]);
   });
 
-  test("has a repeated call once", async (world) => {
+  test("an idempotent retry writes no second audit entry", async (world) => {
     const command = world.createCommand({ request: request("create"), audit: AUDIT });
     await world.store.sessions.create(command);
     await world.store.sessions.create(command);
@@ -170,7 +172,7 @@ function describeSilence(test: ContractCase): void {
     expect(await trail(world)).toHaveLength(2);
   });
 
-  test("has nothing of a change that names no call", async (world) => {
+  test("a change is not audited if its command carries no audit information", async (world) => {
     await world.revoke(await world.create());
 
     expect(await trail(world)).toEqual([]);
@@ -178,7 +180,7 @@ function describeSilence(test: ContractCase): void {
 }
 
 function describeReading(test: ContractCase): void {
-  test("is read newest first, in pages that leave nothing out and repeat nothing", async (world) => {
+  test("paging through the audit trail returns every entry exactly once, newest first", async (world) => {
     await denied(world, ["e1", "e2", "e3"]);
     await world.at(5);
     await denied(world, ["e4", "e5"]);
@@ -201,7 +203,7 @@ function describeReading(test: ContractCase): void {
     expect(pages).toEqual(whole);
   });
 
-  test("has nothing before the first place there can be", async (world) => {
+  test("reading the audit trail before the earliest possible offset returns an empty page", async (world) => {
     await denied(world, ["e1"]);
     const before = { atMs: 0, order: 0 };
     const query = { partition: PARTITION, stream: "denied", before, limit: 10 } as const;
@@ -213,7 +215,7 @@ function describeReading(test: ContractCase): void {
     });
   });
 
-  test("keeps refusals apart, so that they push out no change", async (world) => {
+  test("denied calls are audited in a separate stream from session changes", async (world) => {
     await world.create({ audit: AUDIT });
     await denied(world, ["d1"]);
 
@@ -230,7 +232,7 @@ function describeReading(test: ContractCase): void {
     ]);
   });
 
-  test("never goes back in time, even where the partition's clock is set back", async (world) => {
+  test("audit timestamps never decrease, even if the store's clock is set back", async (world) => {
     await world.at(1_000);
     await denied(world, ["late"]);
     await world.at(0);
@@ -245,7 +247,7 @@ function describeReading(test: ContractCase): void {
 
 function describeBounds(test: ContractCase): void {
   test(
-    "keeps as many entries as it is told, each stream for itself",
+    "each audit stream separately retains only the configured number of entries",
     async (world) => {
       for (const eventId of ["c1", "c2", "c3", "c4"]) await world.create({ audit: AUDIT, eventId });
       await denied(world, ["d1", "d2", "d3", "d4"]);
@@ -261,7 +263,7 @@ function describeBounds(test: ContractCase): void {
   );
 
   test(
-    "drops what is older than its retention when it reaps, to the millisecond",
+    "the reaper deletes an audit entry 1 ms after its retention ends, and not before",
     async (world) => {
       await denied(world, ["old"]);
       await world.at(1);
@@ -278,7 +280,7 @@ function describeBounds(test: ContractCase): void {
     { auditRetentionMs: DAY_MS },
   );
 
-  test("takes at most a batch of refusals at a time", async (world) => {
+  test("one append writes at most 64 denied calls to the audit trail", async (world) => {
     await denied(
       world,
       Array.from({ length: 100 }, (_, index) => `d${index}`),
@@ -292,7 +294,7 @@ function describeFilters(test: ContractCase): void {
   const read = { partition: PARTITION, stream: "audit", before: undefined, limit: 10 } as const;
   const ANY = { tenantId: "", subject: "", sessionId: "" };
 
-  test("finds a tenant's, a subject's and a session's entries, and no others", async (world) => {
+  test("audit filters on tenant, subject and session id return only matching entries", async (world) => {
     const ada = await world.create({ audit: AUDIT });
     const named = await world.create({ audit: AUDIT, tenantId: SUBJECT, subject: TENANT });
 
@@ -306,7 +308,7 @@ function describeFilters(test: ContractCase): void {
     expect(await find({ tenantId: TENANT, sessionId: named.sessionId })).toEqual([]);
   });
 
-  test("is not misled by a text that looks like a field", async (world) => {
+  test("the audit filter on tenant does not match an admin note that imitates a tenant field", async (world) => {
     const session = await world.create();
     const reasonAdmin = '","tenant":"globex","x":"';
     await world.revoke(session, { cause: { ...cause(), reasonAdmin }, audit: AUDIT });
@@ -315,7 +317,7 @@ function describeFilters(test: ContractCase): void {
     expect((await world.store.audit.read({ ...read, filter })).entries).toEqual([]);
   });
 
-  test("looks at a bounded number of entries, and says how far it came", async (world) => {
+  test("a filtered audit read stops at its scan limit and returns the offset to continue from", async (world) => {
     await denied(world, ["wanted"], { tenantId: "acme" });
     await denied(world, ["1", "2", "3"], { tenantId: "other" });
 
@@ -328,7 +330,7 @@ function describeFilters(test: ContractCase): void {
     expect(rest).toMatchObject({ entries: [{ eventId: "wanted" }], through: undefined });
   });
 
-  test("has nothing from before the instant that is asked for", async (world) => {
+  test("an audit read with a start time omits older entries", async (world) => {
     await denied(world, ["old"]);
     await world.at(5);
     await denied(world, ["young"]);

@@ -5,10 +5,10 @@ import { type ContractCase, freshDigest, PARTITION, type Ticket, type World } fr
 const IDLE = { idleTimeoutMs: 60_000 };
 const HOUR_MS = 3_600_000;
 
-/** The time of a partition when its clock is set (R6, F-24). */
+/** Tests how a partition's time behaves when the store's clock is changed (R6, F-24). */
 export function describeClock(test: ContractCase): void {
-  describe("a clock that is set back", () => {
-    test("revives nothing that was answered as expired, F-24", async (world) => {
+  describe("a store clock that is set back", () => {
+    test("setting the clock back does not revive a session already reported as expired, F-24", async (world) => {
       const session = await world.create({ policy: IDLE });
       await world.at(60_000);
       expect(await world.outcome(session)).toBe("expired-idle");
@@ -21,19 +21,20 @@ export function describeClock(test: ContractCase): void {
       expect((await world.tryRotate(session, "periodic")).kind).toBe("refused");
     });
 
-    test("holds no deadline up, F-24", async (world) => {
+    test("setting the clock back does not delay a session's idle expiry, F-24", async (world) => {
       const session = await world.create({ policy: IDLE });
 
       await world.at(-HOUR_MS);
       await world.elapse(60_000);
 
-      // A thousandth less than what the process counted: its own clock may run fast.
+      // The store counts 0.1% less than the process measured, in case the process's clock runs
+      // fast.
       expect(await world.outcome(session)).toBe("valid");
       await world.elapse(100);
       expect(await world.outcome(session)).toBe("expired-idle");
     });
 
-    test("is held against the time that a refusal told", async (world) => {
+    test("store time never falls below the time seen by a rejected validation", async (world) => {
       const session = await world.create({ policy: IDLE });
       await world.at(60_000);
       const unknown = { sessionId: session.sessionId, tokenDigest: freshDigest() };
@@ -44,7 +45,7 @@ export function describeClock(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("expired-idle");
     });
 
-    test("is held against the time that a pull told", async (world) => {
+    test("store time never falls below the time seen by a read of the revocation log", async (world) => {
       const session = await world.create({ policy: IDLE });
       await world.at(60_000);
       await world.head();
@@ -54,7 +55,7 @@ export function describeClock(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("expired-idle");
     });
 
-    test("dates what is new by the time that was told", async (world) => {
+    test("after the clock is set back, a new session's deadline counts from the latest time seen", async (world) => {
       await world.at(HOUR_MS);
       await world.head();
       await world.at(0);
@@ -68,7 +69,7 @@ export function describeClock(test: ContractCase): void {
     });
   });
 
-  test("a clock that is set forward expires early, and no more than that", async (world) => {
+  test("setting the clock forward expires only the sessions whose deadline it passes", async (world) => {
     const session = await world.create({ policy: IDLE });
     const other = await world.create({ policy: { idleTimeoutMs: 2 * HOUR_MS } });
 

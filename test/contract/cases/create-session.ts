@@ -3,10 +3,10 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, mustBe, PARTITION, request, START_MS, type World } from "../world.js";
 
-/** Creation: limits, evictions, repeats. */
+/** Tests session creation, including session limits, evictions and idempotent retries. */
 export function describeCreate(test: ContractCase): void {
-  describe("a created session", () => {
-    test("is live from the instant of its creation", async (world) => {
+  describe("creating a session", () => {
+    test("a new session is valid immediately, at version 1 and with its creation time as every timestamp", async (world) => {
       const created = await world.create({ policy: { absoluteTimeoutMs: 60_000 } });
 
       expect(created).toMatchObject({ repeated: false, evicted: [] });
@@ -25,7 +25,7 @@ export function describeCreate(test: ContractCase): void {
       expect(await world.outcome(created)).toBe("valid");
     });
 
-    test("is issued at the head of the log and appends nothing", async (world) => {
+    test("a new session is issued at the log's newest revision and appends no event", async (world) => {
       const created = await world.create();
 
       expect(created.revision).toEqual(world.start);
@@ -33,7 +33,7 @@ export function describeCreate(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("keeps its facts byte for byte", async (world) => {
+    test("a new session's data is stored byte for byte", async (world) => {
       const facts = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
 
       const created = await world.create({ facts });
@@ -41,7 +41,7 @@ export function describeCreate(test: ContractCase): void {
       expect((await world.store.sessions.read(created.sessionId))?.facts).toEqual(facts);
     });
 
-    test("of nobody is in no index and under no limit", async (world) => {
+    test("anonymous sessions are not listed and are not subject to the session limit", async (world) => {
       const anonymous = await Promise.all(
         Array.from({ length: 5 }, () => world.create({ subject: "" })),
       );
@@ -64,12 +64,15 @@ export function describeCreate(test: ContractCase): void {
   describeClaims(test);
 }
 
-/** Two logins that take over from one anonymous session must not both evict. */
+/**
+ * Two logins from the same anonymous session must not both evict sessions, so the first one takes a
+ * claim key that blocks the second.
+ */
 function describeClaims(test: ContractCase): void {
   const claim = request("login of one anonymous session").key;
 
-  describe("a claimed creation", () => {
-    test("is refused and evicts nothing while another session lives under it", async (world) => {
+  describe("creating a session with a claim key, which deduplicates logins", () => {
+    test("a creation is rejected and evicts nothing while an active session holds its claim key", async (world) => {
       const policy = { maxSessionsPerSubject: 1 };
       const first = await world.create({ claim, policy });
 
@@ -80,7 +83,7 @@ function describeClaims(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("goes on once that session has ended, and claims for itself", async (world) => {
+    test("a creation takes over a claim key once the session that held it is revoked", async (world) => {
       const first = await world.create({ claim });
       await world.revoke({ sessionId: first.sessionId });
 
@@ -92,14 +95,14 @@ function describeClaims(test: ContractCase): void {
       });
     });
 
-    test("goes on where a cutoff ended that session", async (world) => {
+    test("a claim key is free again after all sessions of its holder's subject are revoked", async (world) => {
       await world.create({ claim });
       await world.revokeSubject();
 
       expect((await world.tryCreate({ claim })).kind).toBe("created");
     });
 
-    test("is handed its own result as a repeat", async (world) => {
+    test("an idempotent retry returns the first session instead of conflicting with its claim key", async (world) => {
       const record = request("login");
       const first = await world.create({ claim, request: record });
 
@@ -109,7 +112,7 @@ function describeClaims(test: ContractCase): void {
       });
     });
 
-    test("is not refused without a claim, or under another", async (world) => {
+    test("a held claim key does not block creations with another key or with none", async (world) => {
       await world.create({ claim });
 
       expect((await world.tryCreate()).kind).toBe("created");
@@ -132,7 +135,7 @@ async function createSpread(
 
 function describeLimits(test: ContractCase): void {
   describe("at the session limit", () => {
-    test("DENY creates nothing and says how many sessions live", async (world) => {
+    test("at the session limit, DENY rejects the creation and reports the number of active sessions", async (world) => {
       const sessions = await createSpread(world, "deny");
 
       const result = await world.tryCreate({ policy: { limitAction: "deny" } });
@@ -144,7 +147,7 @@ function describeLimits(test: ContractCase): void {
       }
     });
 
-    test("DENY leaves what has ended as it was", async (world) => {
+    test("a creation rejected by DENY does not record the expiry of the subject's idle session", async (world) => {
       const policy = { maxSessionsPerSubject: 1, limitAction: "deny" } as const;
       const idle = await world.create({ policy: { ...policy, idleTimeoutMs: 1_000 } });
       await world.at(1_000);
@@ -152,12 +155,12 @@ function describeLimits(test: ContractCase): void {
 
       expect(await world.tryCreate({ policy })).toEqual({ kind: "limit-reached", liveSessions: 1 });
 
-      // Its end is not written, so a revocation of the subject still is what ended it.
+      // The expiry was not recorded, so revoking the subject still counts and revokes this session.
       expect(mustBe(await world.revokeSubject(), "revoked").countEstimate).toBe(2);
       expect(await world.outcome(idle)).toBe("revoked");
     });
 
-    test("an id that is taken is told before the limit", async (world) => {
+    test("a duplicate session id fails with an error before the session limit is checked", async (world) => {
       const taken = await world.create({ policy: { limitAction: "deny" } });
       for (let count = 0; count < 2; count += 1) await world.create();
 
@@ -167,7 +170,7 @@ function describeLimits(test: ContractCase): void {
       await expect(attempt).rejects.toMatchObject({ applied: "no" });
     });
 
-    test("DENY makes room once a session has ended", async (world) => {
+    test("under DENY, revoking one session allows exactly one more to be created", async (world) => {
       const [first] = await createSpread(world, "deny");
       await world.revoke({ sessionId: first?.sessionId ?? "" });
 
@@ -177,7 +180,7 @@ function describeLimits(test: ContractCase): void {
       );
     });
 
-    test("EVICT_OLDEST ends the session that was created first", async (world) => {
+    test("EVICT_OLDEST revokes the session that was created first", async (world) => {
       const [oldest, ...others] = await createSpread(world, "evict-oldest");
       await world.use(oldest ?? expect.fail("no session"));
 
@@ -189,7 +192,7 @@ function describeLimits(test: ContractCase): void {
       }
     });
 
-    test("EVICT_LEAST_RECENTLY_USED ends the session unused for longest", async (world) => {
+    test("EVICT_LEAST_RECENTLY_USED revokes the session that has been idle the longest", async (world) => {
       const [oldest, second] = await createSpread(world, "evict-least-recently-used");
       await world.at(120_000);
       await world.use(oldest ?? expect.fail("no session"));
@@ -199,7 +202,7 @@ function describeLimits(test: ContractCase): void {
       expect(created.evicted).toEqual([second?.sessionId]);
     });
 
-    test("EVICT_ALL ends every session of the subject", async (world) => {
+    test("EVICT_ALL revokes all of the subject's existing sessions", async (world) => {
       const sessions = await createSpread(world, "evict-all");
 
       const created = await world.create({ policy: { limitAction: "evict-all" } });
@@ -208,7 +211,7 @@ function describeLimits(test: ContractCase): void {
       expect(await world.outcome(created)).toBe("valid");
     });
 
-    test("an eviction is one event each, and the evicted session explains itself", async (world) => {
+    test('each evicted session gets its own log event and the reason "limit-exceeded"', async (world) => {
       await createSpread(world, "evict-all");
 
       const created = await world.create({
@@ -241,7 +244,7 @@ function describeLimits(test: ContractCase): void {
       });
     });
 
-    test("as many sessions go as a lowered limit takes", async (world) => {
+    test("after the session limit is lowered, one creation evicts enough sessions to meet it", async (world) => {
       await createSpread(world, "evict-oldest");
 
       const created = await world.create({ policy: { maxSessionsPerSubject: 1 } });
@@ -249,7 +252,7 @@ function describeLimits(test: ContractCase): void {
       expect(created.evicted).toHaveLength(3);
     });
 
-    test("sessions that expired do not count and are not evicted", async (world) => {
+    test("expired sessions do not count towards the session limit and are not evicted", async (world) => {
       const policy = { idleTimeoutMs: 1_000, limitAction: "deny" } as const;
       for (let count = 0; count < 3; count += 1) {
         await world.create({ policy });
@@ -260,7 +263,7 @@ function describeLimits(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("a session under a cutoff does not count and keeps its explanation", async (world) => {
+    test("a session revoked with its subject does not count towards the limit and keeps its reason", async (world) => {
       const cut = await world.create({ policy: { limitAction: "deny" } });
       await world.revokeSubject();
       for (let count = 0; count < 3; count += 1) {
@@ -276,7 +279,7 @@ function describeLimits(test: ContractCase): void {
       });
     });
 
-    test("a session that can be recovered stays without counting", async (world) => {
+    test("a recoverable expired session does not count towards the limit and is not evicted", async (world) => {
       const policy = {
         idleTimeoutMs: 1_000,
         recoveryWindowMs: 3_600_000,
@@ -292,7 +295,7 @@ function describeLimits(test: ContractCase): void {
       expect(await world.outcome(created)).toBe("valid");
     });
 
-    test("a limit of zero is no limit", async (world) => {
+    test("a session limit of 0 means unlimited", async (world) => {
       const sessions = [];
       for (let count = 0; count < 12; count += 1) {
         sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
@@ -303,7 +306,7 @@ function describeLimits(test: ContractCase): void {
       }
     });
 
-    test("other subjects and tenants have limits of their own", async (world) => {
+    test("the session limit applies separately to each subject and tenant", async (world) => {
       await createSpread(world, "deny");
 
       const policy = { limitAction: "deny" } as const;
@@ -312,7 +315,7 @@ function describeLimits(test: ContractCase): void {
       expect((await world.tryCreate({ policy, tenantId: "umbrella" })).kind).toBe("created");
     });
 
-    test("64 creations at once leave three live sessions and 61 evictions, S-10", async (world) => {
+    test("64 concurrent creations under a limit of 3 leave 3 active sessions and evict 61, S-10", async (world) => {
       const created = await Promise.all(Array.from({ length: 64 }, () => world.create()));
 
       const outcomes = await Promise.all(created.map((session) => world.outcome(session)));
@@ -327,8 +330,8 @@ function describeLimits(test: ContractCase): void {
 }
 
 function describeCreateRepeats(test: ContractCase): void {
-  describe("a repeated creation", () => {
-    test("is handed the first session and evicts nothing", async (world) => {
+  describe("retrying a creation with the same request id", () => {
+    test("a retried creation returns the first session and evicts nothing", async (world) => {
       const first = await world.create({ request: request("create") });
       await world.create();
       await world.create();
@@ -346,7 +349,7 @@ function describeCreateRepeats(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("names the sessions that the first call evicted", async (world) => {
+    test("a retried creation reports the sessions that the first attempt evicted", async (world) => {
       await createSpread(world, "evict-oldest");
       const first = await world.create({ request: request("create") });
 
@@ -357,7 +360,7 @@ function describeCreateRepeats(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("at once by many callers creates one session", async (world) => {
+    test("16 concurrent creations with the same request id create one session", async (world) => {
       const created = await Promise.all(
         Array.from({ length: 16 }, () => world.create({ request: request("create") })),
       );
@@ -366,7 +369,7 @@ function describeCreateRepeats(test: ContractCase): void {
       expect(created.filter(({ repeated }) => !repeated)).toHaveLength(1);
     });
 
-    test("with other arguments is refused", async (world) => {
+    test("a creation that reuses a request id with different arguments is rejected", async (world) => {
       await world.create({ request: request("create") });
 
       const result = await world.tryCreate({ request: request("create", "other arguments") });
@@ -382,7 +385,7 @@ function describeCreateRepeats(test: ContractCase): void {
       ).toMatchObject({ records: [{}] });
     });
 
-    test("is superseded once its session has ended", async (world) => {
+    test('a retried creation returns "superseded" if its session has been revoked', async (world) => {
       const first = await world.create({ request: request("create") });
       await world.revoke(first);
 
@@ -392,7 +395,7 @@ function describeCreateRepeats(test: ContractCase): void {
       });
     });
 
-    test("is superseded once its token is neither current nor in grace", async (world) => {
+    test('a retried creation returns "superseded" once its token is rotated and past any grace period', async (world) => {
       const first = await world.create({ request: request("create") });
       const second = await world.rotate(first, "periodic");
       const inGrace = await world.tryCreate({ request: request("create") });
@@ -402,7 +405,7 @@ function describeCreateRepeats(test: ContractCase): void {
       expect((await world.tryCreate({ request: request("create") })).kind).toBe("superseded");
     });
 
-    test("leaves a refused creation free to be tried again", async (world) => {
+    test("a creation rejected at the session limit can succeed later with the same request id", async (world) => {
       const sessions = await createSpread(world, "deny");
       const attempt = { request: request("create"), policy: { limitAction: "deny" } } as const;
       const refused = await world.tryCreate(attempt);

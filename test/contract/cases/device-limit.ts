@@ -2,16 +2,16 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, mustBe, request, SUBJECT, TENANT, type World } from "../world.js";
 
-/** More sessions of one device than a step reads or ends. */
+/** More sessions on one device than a single store step reads or revokes. */
 const MANY = 130;
 
-/** One session on each device. */
+/** A policy that allows one session per device. */
 const ONE_EACH = { maxSessionsPerSubject: 5, maxSessionsPerDevice: 1 } as const;
 
-/** The limit of a subject's sessions on one device. */
+/** Tests the limit on a subject's sessions per device. */
 export function describeDeviceLimit(test: ContractCase): void {
-  describe("at the limit of a device", () => {
-    test("a new session takes the place of the older one there, and of no other", async (world) => {
+  describe("at the per-device session limit", () => {
+    test("a new session evicts the older session on the same device and none on other devices", async (world) => {
       const laptop = await createOn(world, "laptop");
       const phone = await createOn(world, "phone");
 
@@ -25,7 +25,7 @@ export function describeDeviceLimit(test: ContractCase): void {
       });
     });
 
-    test("DENY creates nothing and says how many live there", async (world) => {
+    test("at the device limit, DENY rejects the creation and reports the device's active sessions", async (world) => {
       const policy = { deviceLimitAction: "deny" } as const;
       const laptop = await createOn(world, "laptop", { policy });
 
@@ -39,7 +39,7 @@ export function describeDeviceLimit(test: ContractCase): void {
       expect((await tryOn(world, "laptop", { policy })).kind).toBe("created");
     });
 
-    test("who goes for the device makes room for a subject that is denied more", async (world) => {
+    test("an eviction for the device limit also frees a slot under the subject's DENY limit", async (world) => {
       const policy = { maxSessionsPerSubject: 2, limitAction: "deny" } as const;
       await createOn(world, "laptop", { policy });
       await createOn(world, "phone", { policy });
@@ -49,7 +49,7 @@ export function describeDeviceLimit(test: ContractCase): void {
       expect((await liveOf(world)).size).toBe(2);
     });
 
-    test("sessions of other subjects and without a device do not count", async (world) => {
+    test("the device limit ignores other subjects' sessions and sessions without a device id", async (world) => {
       await createOn(world, "laptop", { subject: "bob" });
       const nameless = await createOn(world, "");
 
@@ -58,7 +58,7 @@ export function describeDeviceLimit(test: ContractCase): void {
       expect(await world.outcome(nameless)).toBe("valid");
     });
 
-    test("a session that ended there does not count", async (world) => {
+    test("an expired session does not count towards the device limit", async (world) => {
       const policy = { deviceLimitAction: "deny", idleTimeoutMs: 1_000 } as const;
       await createOn(world, "laptop", { policy });
       await world.at(1_000);
@@ -69,7 +69,7 @@ export function describeDeviceLimit(test: ContractCase): void {
       });
     });
 
-    test("a repeat is handed its session and ends nothing", async (world) => {
+    test("a retried creation at the device limit returns the same session and evicts nothing more", async (world) => {
       const login = { request: request("login") };
       await createOn(world, "laptop");
       const first = await createOn(world, "laptop", login);
@@ -81,7 +81,7 @@ export function describeDeviceLimit(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("64 logins at once leave one, and each eviction is one event", async (world) => {
+    test("64 concurrent logins on one device leave one session and log 63 eviction events", async (world) => {
       await Promise.all(Array.from({ length: 64 }, () => createOn(world, "laptop")));
 
       expect((await liveOf(world)).size).toBe(1);
@@ -89,13 +89,13 @@ export function describeDeviceLimit(test: ContractCase): void {
     });
   });
 
-  describe("a limit of a device that meets far more sessions there", () => {
+  describe("a device with far more sessions than its limit", () => {
     for (const [deviceLimitAction, max, left] of [
       ["evict-oldest", 2, 2],
       ["evict-least-recently-used", 2, 2],
       ["evict-all", 2, 1],
     ] as const) {
-      test(`leaves ${left} of them under ${deviceLimitAction}`, async (world) => {
+      test(`${deviceLimitAction} reduces a device that is far over its limit to ${left} of its sessions`, async (world) => {
         const phone = await createMany(world);
 
         const created = await createOn(world, "laptop", {
@@ -114,7 +114,7 @@ export function describeDeviceLimit(test: ContractCase): void {
       });
     }
 
-    test("ends none of them where it denies", async (world) => {
+    test("DENY revokes nothing on a device that is far over its limit", async (world) => {
       await createMany(world);
       const policy = { maxSessionsPerSubject: MANY + 50, deviceLimitAction: "deny" } as const;
 
@@ -125,7 +125,7 @@ export function describeDeviceLimit(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("ends what is above the subject's limit first", async (world) => {
+    test("a creation enforces both limits when the subject and the device are far over them", async (world) => {
       const phone = await createMany(world);
 
       const created = await createOn(world, "laptop");

@@ -18,16 +18,16 @@ async function step(
   });
 }
 
-/** The sessions that wait for the archive. */
+/** Tests the queue of ended sessions that wait for export to an archive. */
 export function describeArchive(test: ContractCase): void {
-  describe("the archive", () => {
-    test("keeps nothing until somebody has asked", async (world) => {
+  describe("the archive queue of ended sessions", () => {
+    test("ended sessions are not queued for the archive until an exporter has polled once", async (world) => {
       await world.revoke(await world.create());
 
       expect(await step(world)).toBeUndefined();
     });
 
-    test("has the last state of each session however it ended, after its record has gone", async (world) => {
+    test("the archive gets the final state of revoked and expired sessions, even after their deletion", async (world) => {
       await step(world);
       const revoked = await world.create({ policy: FINAL });
       await world.update(revoked);
@@ -51,7 +51,7 @@ export function describeArchive(test: ContractCase): void {
       ]);
     });
 
-    test("has one end of a session that expired and was revoked then", async (world) => {
+    test("a session that expires and is then revoked is archived only once", async (world) => {
       await step(world);
       const session = await world.create({ policy: FINAL });
       await world.reapAt(1_000);
@@ -62,7 +62,7 @@ export function describeArchive(test: ContractCase): void {
       expect(await step(world)).toBeUndefined();
     });
 
-    test("hands another exporter what one has taken and not written, once its claim is over", async (world) => {
+    test("an unacknowledged archive batch goes to another exporter once the first one's claim expires", async (world) => {
       await step(world);
       await world.revoke(await world.create());
       const taken = await step(world);
@@ -75,7 +75,7 @@ export function describeArchive(test: ContractCase): void {
       expect(await step(world, { exporter: "two", written: taken })).toBeUndefined();
     });
 
-    test("is bounded, and tells once how many it missed", async (world) => {
+    test("a full archive queue drops sessions and reports the number dropped once", async (world) => {
       await step(world, { waitingMax: 2 });
       for (let made = 0; made < 5; made += 1) await world.revoke(await world.create());
 

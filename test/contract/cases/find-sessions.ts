@@ -11,9 +11,9 @@ import {
   type World,
 } from "../world.js";
 
-/** More than one step looks at. */
+/** More sessions than one search step scans. */
 const MANY = 200;
-/** Sessions that a step may return beyond those that are asked for: names share a place by chance. */
+/** How many extra sessions a step may return, because ids can share a hash bucket. */
 const MORE = 40;
 
 const UNLIMITED = { maxSessionsPerSubject: 0 };
@@ -31,9 +31,9 @@ interface Found {
   readonly steps: number;
 }
 
-/** Contract cases for a search through a partition. */
+/** Tests searching the sessions of a partition. */
 export function describeFind(test: ContractCase): void {
-  /** Takes steps to the end, from a place on. */
+  /** Runs search steps until the search is complete, optionally starting from a cursor. */
   async function find(
     world: World,
     filter: Partial<SessionFilter> = {},
@@ -63,8 +63,8 @@ export function describeFind(test: ContractCase): void {
     );
   }
 
-  describe("a search", () => {
-    test("finds every session in steps, anonymous ones too", async (world) => {
+  describe("searching for sessions", () => {
+    test("an unfiltered search returns every session over several steps, including anonymous ones", async (world) => {
       const sessions = [
         ...(await createMany(world)),
         await world.create({ subject: "" }),
@@ -77,7 +77,7 @@ export function describeFind(test: ContractCase): void {
       expect(found.steps).toBeGreaterThan(3);
     });
 
-    test("ends a step though none of the sessions that it read matched", async (world) => {
+    test("a search step stops at its scan limit even if no session matched", async (world) => {
       await createMany(world);
 
       const found = await find(world, { factsWith: [Buffer.from("in no session")] });
@@ -86,7 +86,7 @@ export function describeFind(test: ContractCase): void {
       expect(found.steps).toBeGreaterThan(2);
     });
 
-    test("finds those of a tenant, and passes over many others at once", async (world) => {
+    test("a search by tenant skips 200 sessions of another tenant in a single step", async (world) => {
       const session = await world.create();
       await createMany(world, { tenantId: "umbrella" });
 
@@ -96,7 +96,7 @@ export function describeFind(test: ContractCase): void {
       });
     });
 
-    test("finds those whose facts have all of some bytes", async (world) => {
+    test("a search by byte patterns returns only sessions whose data contains all of them", async (world) => {
       const session = await world.create({ facts: Buffer.from([1, 0, 255, 7]) });
       await world.create({ facts: Buffer.from([1, 0, 255]) });
       await world.create({ facts: Buffer.from([255, 7]) });
@@ -106,7 +106,7 @@ export function describeFind(test: ContractCase): void {
       expect((await find(world, { factsWith })).ids).toEqual([session.sessionId]);
     });
 
-    test("finds those that were created before an instant, and not at it", async (world) => {
+    test("a search by creation time excludes sessions created exactly at that time", async (world) => {
       const session = await world.create();
       await world.at(1);
       await world.create();
@@ -116,7 +116,7 @@ export function describeFind(test: ContractCase): void {
       ]);
     });
 
-    test("tells each session's state of now, written or not, with its end", async (world) => {
+    test("a search by state uses the current state, including expiries and revocations not yet recorded", async (world) => {
       const expired = await world.create({ policy: { ...UNLIMITED, idleTimeoutMs: 1_000 } });
       const revoked = await world.create({ policy: UNLIMITED });
       await world.revoke(revoked);
@@ -134,7 +134,7 @@ export function describeFind(test: ContractCase): void {
       expect((await find(world)).ids).toHaveLength(4);
     });
 
-    test("finds whatever lives from its first step to its last", async (world) => {
+    test("a search finds every session that stays active while others are created and revoked", async (world) => {
       const sessions = await createMany(world);
       const query = { partition: PARTITION, filter: ANY, after: undefined, most: 20 };
       const { records, next } = await world.store.sessions.find(query);
@@ -148,7 +148,7 @@ export function describeFind(test: ContractCase): void {
       expect(sorted(sessions.slice(50)).filter((id) => !found.has(id))).toEqual([]);
     });
 
-    test("begins anew where the history has changed", async (world) => {
+    test("a search restarts from the beginning after a failover starts a new log generation", async (world) => {
       const sessions = await createMany(world);
       const query = { partition: PARTITION, filter: ANY, after: undefined, most: 20 };
       const { next = "" } = await world.store.sessions.find(query);
@@ -157,7 +157,7 @@ export function describeFind(test: ContractCase): void {
       expect((await find(world, {}, { after: next })).ids).toEqual(sorted(sessions));
     });
 
-    test("counts those that match, and all of the tenant, without reading any out", async (world) => {
+    test("a count-only search returns the number of matches and the tenant's total, but no records", async (world) => {
       await createMany(world, { clientId: "web" }, 5);
       await createMany(world, { facts: Buffer.from("tv") }, 3);
       const filter = { ...ANY, tenantId: TENANT, factsWith: [Buffer.from("tv")] };
@@ -171,7 +171,7 @@ export function describeFind(test: ContractCase): void {
       expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 0 });
     });
 
-    test("counts a login since the tenant's cutoff, and no longer once it has ended", async (world) => {
+    test("after a tenant revocation, the tenant's total counts a new session until it is revoked", async (world) => {
       await createMany(world, {}, 3);
       await world.revokeTenant();
       const since = await world.create({ subject: "newcomer" });
@@ -186,7 +186,7 @@ export function describeFind(test: ContractCase): void {
   });
 }
 
-/** The ids in one order, each once: a search may find a session twice. */
+/** Returns the sorted ids without duplicates, because a search may return a session twice. */
 function sorted(sessions: readonly Pick<Ticket, "sessionId">[]): readonly string[] {
   return [...new Set(sessions.map(({ sessionId }) => sessionId))].sort();
 }

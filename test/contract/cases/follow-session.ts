@@ -4,18 +4,18 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, START_MS, type Ticket, type World } from "../world.js";
 
-/** The session as its followers name it. */
+/** Identifies a followed session by its id and token family. */
 interface Named extends Pick<Ticket, "sessionId"> {
   readonly family: Revision | undefined;
 }
 
-/** A question about a followed session: by its id and token family, with no token. */
+/** Validates a session by its id and token family, without a token. */
 async function ask(
   world: World,
   { sessionId, family }: Named,
   overrides: Parameters<World["validate"]>[1] = {},
 ): Promise<ValidateReply> {
-  const tokenFamily = family ?? expect.fail("no family was told");
+  const tokenFamily = family ?? expect.fail("the validation returned no token family");
   return await world.validate({ sessionId, tokenDigest: "" }, { tokenFamily, ...overrides });
 }
 
@@ -23,9 +23,12 @@ async function familyOf(world: World, ticket: Ticket): Promise<Revision | undefi
   return (await world.validate(ticket)).tokenFamily;
 }
 
-/** A followed session: which name it has, and what is answered about it. */
+/**
+ * Tests validation by session id and token family, which long-lived connections use. A token family
+ * is a run of tokens that are linked by periodic rotations.
+ */
 export function describeFollow(test: ContractCase): void {
-  describe("a followed session that has idled out", () => {
+  describe("an idle-expired session validated by id", () => {
     for (const [recoveryWindowMs, atMs, leftMs] of [
       [0, 60_000, undefined],
       [100_000, 60_000, 100_000],
@@ -33,7 +36,7 @@ export function describeFollow(test: ContractCase): void {
       [100_000, 160_000, undefined],
       [900_000, 60_000, 540_000],
     ] as const) {
-      test(`is recoverable for ${leftMs ?? "no"} ms of ${recoveryWindowMs} at ${atMs}`, async (world) => {
+      test(`an idle session ${atMs} ms old with a ${recoveryWindowMs} ms recovery window reports ${leftMs ?? "no"} ms left for recovery`, async (world) => {
         const policy = { idleTimeoutMs: 60_000, absoluteTimeoutMs: 600_000, recoveryWindowMs };
         const session = await world.create({ policy });
         await world.at(atMs);
@@ -48,14 +51,14 @@ export function describeFollow(test: ContractCase): void {
     }
   });
 
-  describe("a token family", () => {
-    test("has the revision of the creation for its name before any rotation", async (world) => {
+  describe("token families (tokens linked by periodic rotations)", () => {
+    test("a new session's token family is the log revision of its creation", async (world) => {
       const session = await world.create();
 
       expect(await familyOf(world, session)).toEqual(session.revision);
     });
 
-    test("outlives PERIODIC rotations, however many", async (world) => {
+    test("a session keeps its token family through repeated PERIODIC rotations", async (world) => {
       let session: Ticket = await world.create();
       const family = await familyOf(world, session);
       for (let turn = 1; turn <= 7; turn += 1) {
@@ -73,7 +76,7 @@ export function describeFollow(test: ContractCase): void {
       "privilege-change",
       "credential-change",
     ] as const) {
-      test(`ends with a rotation on ${trigger}, which names the next`, async (world) => {
+      test(`a ${trigger} rotation starts a new token family, and the old family validates as "rotated"`, async (world) => {
         const session = await world.create();
         const family = await familyOf(world, session);
         const next = await world.rotate(session, trigger);
@@ -90,7 +93,7 @@ export function describeFollow(test: ContractCase): void {
       });
     }
 
-    test("is told of a token in its grace too, and to a batch", async (world) => {
+    test("a batch validation returns the same token family for the current and the grace-period token", async (world) => {
       const session = await world.create();
       const next = await world.rotate(session, "periodic");
       const commands = [session, next].map((ticket) => world.validateCommand(ticket));
@@ -103,7 +106,7 @@ export function describeFollow(test: ContractCase): void {
       ]);
     });
 
-    test("is the same after a cutoff that spared the session", async (world) => {
+    test("a session exempted from a subject revocation keeps its token family", async (world) => {
       const session = await world.create();
       const family = await familyOf(world, session);
       await world.revokeSubject({ exceptSessionId: session.sessionId });
@@ -112,8 +115,8 @@ export function describeFollow(test: ContractCase): void {
     });
   });
 
-  describe("a followed session", () => {
-    test("is answered with its record, no grace, and without a use", async (world) => {
+  describe("validating a session by id and token family", () => {
+    test("validation by id returns the record, reports no grace period and records no activity", async (world) => {
       const session = await world.create();
       const family = await familyOf(world, session);
       await world.rotate(session, "periodic");
@@ -129,7 +132,7 @@ export function describeFollow(test: ContractCase): void {
       });
     });
 
-    test("answers its end before its family", async (world) => {
+    test('validation by id reports "revoked" rather than "rotated" when both apply', async (world) => {
       const session = await world.create();
       const family = await familyOf(world, session);
       await world.rotate(session, "login");
@@ -141,7 +144,7 @@ export function describeFollow(test: ContractCase): void {
       });
     });
 
-    test("expires at its deadline", async (world) => {
+    test("validation by id reports expiry exactly at the idle deadline", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       const family = await familyOf(world, session);
 
@@ -151,7 +154,7 @@ export function describeFollow(test: ContractCase): void {
       expect(await ask(world, { ...session, family })).toMatchObject({ outcome: "expired-idle" });
     });
 
-    test("of another tenant is not found, as one that never was", async (world) => {
+    test("validation by id treats another tenant's session exactly like an unknown one", async (world) => {
       const session = await world.create();
       const family = await familyOf(world, session);
       const unknown = world.createCommand();
@@ -162,7 +165,7 @@ export function describeFollow(test: ContractCase): void {
       expect(await ask(world, { ...unknown, family })).toEqual(foreign);
     });
 
-    test("is no session of a family that is guessed", async (world) => {
+    test('validation by id returns "rotated" for any token family other than the current one', async (world) => {
       const session = await world.create();
       await world.rotate(session, "login");
       const { generation, sequence, partition } = session.revision;
@@ -178,7 +181,7 @@ export function describeFollow(test: ContractCase): void {
       }
     });
 
-    test("is answered in a batch as if it were alone", async (world) => {
+    test("validation by id gives the same result in a batch as on its own", async (world) => {
       const session = await world.create();
       const other = await world.create();
       await world.rotate(other, "login");

@@ -8,7 +8,7 @@ const LOGIN = request("login");
 /** Contract cases for looking up an idempotency record. */
 export function describeHasRequest(test: ContractCase): void {
   describe("looking up an idempotency record", () => {
-    test("finds it only under its own key and partition", async (world) => {
+    test("an idempotency record is found only under its own key and partition", async (world) => {
       const { sessions } = world.store;
       await world.create({ request: LOGIN });
 
@@ -17,7 +17,7 @@ export function describeHasRequest(test: ContractCase): void {
       expect(await sessions.hasRequest((PARTITION + 1) % PARTITION_COUNT, LOGIN.key)).toBe(false);
     });
 
-    test("finds it for ten minutes, even after the session is revoked", async (world) => {
+    test("an idempotency record is found for ten minutes, even after its session is revoked", async (world) => {
       await world.revoke(await world.create({ request: LOGIN }));
 
       await world.at(599_999);
@@ -26,7 +26,7 @@ export function describeHasRequest(test: ContractCase): void {
       expect(await world.store.sessions.hasRequest(PARTITION, LOGIN.key)).toBe(false);
     });
 
-    test("appends no event and leaves the key unused", async (world) => {
+    test("looking up an idempotency record appends no event and does not consume the key", async (world) => {
       await world.store.sessions.hasRequest(PARTITION, LOGIN.key);
 
       expect(await world.events()).toEqual([]);

@@ -5,10 +5,10 @@ import { type ContractCase, PARTITION } from "../world.js";
 const PLACE = { partition: PARTITION, ticket: "ticket" };
 const HOUR_MS = 3_600_000;
 
-/** Tickets, and the creations that write one. */
+/** Tests import mappings (`ticket` in the code), which map an imported id to its session. */
 export function describeTickets(test: ContractCase): void {
-  describe("a ticket of an import", () => {
-    test("holds what it was given first, for the longest time that was asked", async (world) => {
+  describe("import mappings", () => {
+    test("an import mapping keeps its first value for the longest retention that was requested", async (world) => {
       const { sessions } = world.store;
       expect(await sessions.keepTicket({ ...PLACE, keepMs: HOUR_MS })).toBeUndefined();
       expect(await sessions.keepTicket({ ...PLACE, keepMs: HOUR_MS, sessionId: "" })).toBe("");
@@ -21,7 +21,7 @@ export function describeTickets(test: ContractCase): void {
       expect(await sessions.keepTicket(PLACE)).toBeUndefined();
     });
 
-    test("lets no second session be created, when the first is long gone", async (world) => {
+    test("an import mapping blocks a second import even after the first session's record is deleted", async (world) => {
       const imported = { ticket: PLACE.ticket, keepMs: 48 * HOUR_MS, unusedMs: 0 };
       const { sessionId } = await world.create({ imported });
       await world.at(24 * HOUR_MS);
@@ -31,7 +31,7 @@ export function describeTickets(test: ContractCase): void {
       expect(await world.tryCreate({ imported })).toEqual({ kind: "claimed", sessionId });
     });
 
-    test("comes with a session that has used up a part of its idle time", async (world) => {
+    test("an imported session's idle timeout includes the time it was idle in the source store", async (world) => {
       const imported = { ticket: PLACE.ticket, keepMs: HOUR_MS, unusedMs: 40_000 };
       const created = await world.create({ imported, policy: { idleTimeoutMs: 60_000 } });
 

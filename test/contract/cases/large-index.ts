@@ -11,21 +11,21 @@ import {
   type World,
 } from "../world.js";
 
-/** The sessions of the subject before a limit comes: more than any script looks at. */
+/** How many sessions the subject has before a limit applies: more than any one script reads. */
 const MANY = 1_200;
 
-/** More than one step reads or ends, and fewer than any limit may be. */
+/** More sessions than one step reads or revokes, but few enough to be a valid session limit. */
 const SOME = 120;
 
-/** Each of these was created later than the one before. */
+/** The number of distinct creation times that the sessions are spread over. */
 const INSTANTS = 12;
 
 const UNLIMITED = { maxSessionsPerSubject: 0 };
 
-/** Contract cases for a limit that meets far more sessions than it allows. */
+/** Tests session limits for a subject that already has far more sessions than allowed. */
 export function describeLargeIndex(test: ContractCase): void {
-  describe("a limit that meets far more sessions", () => {
-    test("ends all above it, the oldest first", async (world) => {
+  describe("a subject with far more sessions than its limit", () => {
+    test("EVICT_OLDEST revokes all of a subject's 1,198 excess sessions, oldest first", async (world) => {
       const sessions = await createMany(world);
 
       const created = await createLimited(world, "evict-oldest", { eventId: "surplus" });
@@ -39,7 +39,7 @@ export function describeLargeIndex(test: ContractCase): void {
       expect(ended.slice(-created.evicted.length)).toEqual(created.evicted);
     });
 
-    test("ends those that were not used for longest, where the policy says so", async (world) => {
+    test("EVICT_LEAST_RECENTLY_USED keeps only the most recently used of 1,200 sessions", async (world) => {
       const sessions = await createMany(world);
       const used = [sessions[7], sessions[600]].map((each) => each ?? expect.fail("no session"));
       await world.at(120_000);
@@ -50,7 +50,7 @@ export function describeLargeIndex(test: ContractCase): void {
       expect(places([...sessions, created], await liveOf(world))).toBe("7 600 1200");
     });
 
-    test("ends them all, where the policy says so", async (world) => {
+    test("EVICT_ALL revokes all 1,200 existing sessions of a subject", async (world) => {
       const sessions = await createMany(world);
 
       const created = await createLimited(world, "evict-all");
@@ -58,7 +58,7 @@ export function describeLargeIndex(test: ContractCase): void {
       expect(places([...sessions, created], await liveOf(world))).toBe("1200");
     });
 
-    test("ends none where it denies", async (world) => {
+    test("DENY revokes nothing when the subject is far over its session limit", async (world) => {
       await createMany(world);
 
       const policy = { maxSessionsPerSubject: 3, limitAction: "deny" } as const;
@@ -71,7 +71,7 @@ export function describeLargeIndex(test: ContractCase): void {
       expect(await liveOf(world)).toHaveLength(MANY);
     });
 
-    test("is repeated as any creation", async (world) => {
+    test("retrying a creation that evicted many sessions returns the same result and evicts no more", async (world) => {
       await createMany(world);
       const first = await createLimited(world, "evict-oldest", { request: request("login") });
       const { ended } = await endings(world);
@@ -87,7 +87,7 @@ export function describeLargeIndex(test: ContractCase): void {
       expect((await endings(world)).ended).toHaveLength(ended.length);
     });
 
-    test("spares the living among many that are dead", async (world) => {
+    test("a creation does not evict the one active session among many revoked ones", async (world) => {
       const sessions = await createMany(world);
       const [first] = sessions;
       await world.revokeSubject({ exceptSessionId: first?.sessionId ?? "" });
@@ -99,7 +99,7 @@ export function describeLargeIndex(test: ContractCase): void {
       expect(places([...sessions, created], await liveOf(world))).toBe("0 1200");
     });
 
-    test("neither counts nor ends many that can be recovered", async (world) => {
+    test("a creation neither counts nor evicts a large number of recoverable expired sessions", async (world) => {
       const policy = { ...UNLIMITED, idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
       const sessions = await createMany(world, policy);
       const kept = sessions.slice(0, 2);
@@ -114,7 +114,8 @@ export function describeLargeIndex(test: ContractCase): void {
 
       expect(await liveOf(world)).toHaveLength(4);
       expect(await world.outcome(sessions[5] ?? expect.fail("no session"))).toBe("expired-idle");
-      // Still in the index, so that whoever revokes the subject reaches them.
+      // Recoverable sessions stay in the subject's index, so that revoking the subject reaches
+      // them.
       await world.revokeSubject();
       expect(await world.outcome(sessions[5] ?? expect.fail("no session"))).toBe("revoked");
     });
@@ -123,10 +124,10 @@ export function describeLargeIndex(test: ContractCase): void {
   describeStopped(test);
 }
 
-/** A limit that is itself more than one step reads or ends. */
+/** Tests a session limit that is larger than one step can read or revoke. */
 function describeLargeLimit(test: ContractCase): void {
-  describe("at a large limit", () => {
-    test("EVICT_ALL ends every session and names each", async (world) => {
+  describe("at a session limit larger than one store step", () => {
+    test("at a large session limit, EVICT_ALL revokes every session and reports each id", async (world) => {
       const sessions = await createMany(world, UNLIMITED, SOME);
 
       const created = await createLimited(world, "evict-all", { max: SOME, eventId: "all" });
@@ -139,7 +140,7 @@ function describeLargeLimit(test: ContractCase): void {
       expect(await liveOf(world)).toEqual([created.sessionId]);
     });
 
-    test("EVICT_LEAST_RECENTLY_USED finds the one among all", async (world) => {
+    test("at a large session limit, EVICT_LEAST_RECENTLY_USED evicts the one idle session", async (world) => {
       const sessions = await createMany(world, UNLIMITED, SOME);
       const unused = SOME - 5;
       await world.at(120_000);
@@ -151,7 +152,7 @@ function describeLargeLimit(test: ContractCase): void {
     });
 
     for (const limitAction of ["deny", "evict-oldest"] as const) {
-      test(`${limitAction} does not count what expired behind many that live`, async (world) => {
+      test(`${limitAction} does not count an expired session that is listed after many active ones`, async (world) => {
         const sessions = await createMany(world, UNLIMITED, SOME);
         await world.create({ policy: { ...UNLIMITED, idleTimeoutMs: 1_000 } });
         await world.at(60_000);
@@ -165,7 +166,7 @@ function describeLargeLimit(test: ContractCase): void {
       });
     }
 
-    test("many logins at once leave as many sessions as may live", async (world) => {
+    test("20 concurrent logins at a large session limit leave exactly the limit active", async (world) => {
       await createMany(world, UNLIMITED, SOME);
 
       await Promise.all(
@@ -178,16 +179,16 @@ function describeLargeLimit(test: ContractCase): void {
   });
 }
 
-/** A creation that stops between its steps, R5. */
+/** Tests a creation that is interrupted between its eviction steps (R5). */
 function describeStopped(test: ContractCase): void {
   for (const [limitAction, max, left] of [
     ["evict-oldest", 3, 3],
     ["evict-all", SOME, 1],
   ] as const) {
-    describe(`a creation under ${limitAction} that stops between its steps`, () => {
+    describe(`a creation under ${limitAction} that is interrupted between eviction steps`, () => {
       const policy = { maxSessionsPerSubject: max, limitAction };
 
-      test("is unknown once it has ended sessions, and its repeat ends the rest", async (world) => {
+      test("a creation cancelled after some evictions has an unknown outcome, and a retry completes it", async (world) => {
         await createMany(world, UNLIMITED, SOME);
         const login = { request: request("login"), policy };
 
@@ -206,7 +207,7 @@ function describeStopped(test: ContractCase): void {
         expect(await liveOf(world)).toHaveLength(left);
       });
 
-      test("is unknown too where the store went away", async (world) => {
+      test("a creation has an unknown outcome if the store is closed after some evictions", async (world) => {
         await createMany(world, UNLIMITED, SOME);
         const isAwaited = afterSteps(4, () => {
           world.store.close().catch(() => undefined);
@@ -220,7 +221,7 @@ function describeStopped(test: ContractCase): void {
     });
   }
 
-  test("a creation that only cleared away before it stopped was not applied", async (world) => {
+  test("a creation cancelled after only cleaning up expired sessions is reported as not applied", async (world) => {
     await createMany(world, { ...UNLIMITED, idleTimeoutMs: 1_000 }, SOME);
     await world.at(60_000);
 
@@ -229,7 +230,7 @@ function describeStopped(test: ContractCase): void {
     await expect(stopped).rejects.toMatchObject({ applied: "no" });
   });
 
-  test("a creation that ended sessions before it was refused is unknown", async (world) => {
+  test("a creation that evicts sessions and then hits the tenant cap has an unknown outcome", async (world) => {
     await createMany(world, UNLIMITED, SOME);
     for (let count = 0; count < 20; count += 1)
       await world.create({ subject: "bob", policy: UNLIMITED });
@@ -248,7 +249,7 @@ async function createAwaited(
   return await world.store.sessions.create(world.createCommand(overrides), isAwaited);
 }
 
-/** Answers as asked from the end of a step on, and true before. */
+/** Returns a callback that yields true until its `steps`-th call, and `answer()` from then on. */
 function afterSteps(steps: number, answer: () => boolean): () => boolean {
   let taken = 0;
   return () => {
@@ -257,7 +258,7 @@ function afterSteps(steps: number, answer: () => boolean): () => boolean {
   };
 }
 
-/** A subject's many sessions, oldest first. */
+/** Creates many sessions for the test subject and returns them oldest first. */
 async function createMany(
   world: World,
   policy: object = UNLIMITED,
@@ -284,7 +285,7 @@ async function createLimited(
   return mustBe(await world.tryCreate({ ...overrides, policy }), "created");
 }
 
-/** The events since the test began, and the sessions that they ended. */
+/** Returns the events since the test began, and the ids of the sessions they revoked. */
 async function endings(world: World) {
   const events = await world.events();
   const ended = events.map(({ target }) => (target.kind === "session" ? target.sessionId : ""));
@@ -303,7 +304,10 @@ async function liveOf(world: World): Promise<readonly string[]> {
   return live;
 }
 
-/** The places of ids among sessions, in order, such as "0-3 7": a list of 1,200 ids says nothing. */
+/**
+ * Formats the indexes of `ids` in `sessions` as ranges such as "0-3 7", because a diff of 1,200 ids
+ * is unreadable.
+ */
 function places(sessions: readonly { readonly sessionId: string }[], ids: readonly string[]) {
   const known = new Map(sessions.map(({ sessionId }, place) => [sessionId, place]));
   const ranges: [first: number, last: number][] = [];

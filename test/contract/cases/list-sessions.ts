@@ -6,8 +6,8 @@ import { type ContractCase, START_MS, SUBJECT, TENANT, type World } from "../wor
 
 /** Contract cases for listing a subject's sessions. */
 export function describeList(test: ContractCase): void {
-  describe("a list", () => {
-    test("shows the live sessions of one subject, oldest first", async (world) => {
+  describe("listing a subject's sessions", () => {
+    test("a listing returns only the subject's active sessions, oldest first", async (world) => {
       const sessions = await createMany(world, 3);
       await world.create({ subject: "bob" });
       await world.create({ tenantId: "umbrella" });
@@ -24,8 +24,9 @@ export function describeList(test: ContractCase): void {
       );
     });
 
-    test("leaves out what has expired or is under a cutoff", async (world) => {
-      // Without a limit a creation does not walk the index, so nothing leaves it.
+    test("a listing omits expired sessions and those revoked with their subject", async (world) => {
+      // Without a session limit, a creation does not prune the index, so the ended sessions stay in
+      // it.
       const policy = { maxSessionsPerSubject: 0 };
       await world.create({ policy });
       await world.revokeSubject();
@@ -38,7 +39,7 @@ export function describeList(test: ContractCase): void {
       ]);
     });
 
-    test("of a subject without sessions is empty and complete", async (world) => {
+    test("listing a subject without sessions returns an empty page and no cursor", async (world) => {
       expect(
         await world.store.sessions.list({
           tenantId: TENANT,
@@ -50,7 +51,7 @@ export function describeList(test: ContractCase): void {
     });
 
     for (const limit of [1, 2, 3, 7, 8, 100]) {
-      test(`in pages of ${limit} shows each session once`, async (world) => {
+      test(`listing with a page size of ${limit} returns each session exactly once`, async (world) => {
         const sessions = await createMany(world, 7);
 
         const listed = await listAll(world, limit);
@@ -61,7 +62,7 @@ export function describeList(test: ContractCase): void {
       });
     }
 
-    test("in pages shows sessions of the same instant once each", async (world) => {
+    test("paging returns sessions created in the same millisecond exactly once each", async (world) => {
       const sessions = [];
       for (let count = 0; count < 7; count += 1) {
         sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
@@ -74,7 +75,7 @@ export function describeList(test: ContractCase): void {
       );
     });
 
-    test("goes on after a cursor whose session has ended", async (world) => {
+    test("a listing continues from a cursor whose session has since been revoked", async (world) => {
       const sessions = await createMany(world, 4);
       const page = await world.store.sessions.list({
         tenantId: TENANT,
@@ -91,7 +92,7 @@ export function describeList(test: ContractCase): void {
       );
     });
 
-    test("goes on among many of one instant after a cursor whose session has ended", async (world) => {
+    test("a listing continues from a revoked session's cursor among 1,200 with the same creation time", async (world) => {
       const policy = { maxSessionsPerSubject: 0 };
       const created = await Promise.all(
         Array.from({ length: 1_200 }, () => world.create({ policy })),
@@ -107,7 +108,7 @@ export function describeList(test: ContractCase): void {
       expect(rest.map(({ sessionId }) => sessionId)).toEqual(ids.slice(1_101));
     });
 
-    test("goes on after a cursor whose session waits to be recovered since", async (world) => {
+    test("a listing continues from a cursor whose session has since expired but is recoverable", async (world) => {
       const policy = { idleTimeoutMs: 10_000, recoveryWindowMs: 3_600_000 };
       const first = await world.create({ policy });
       await world.at(1);
@@ -121,7 +122,7 @@ export function describeList(test: ContractCase): void {
       expect(rest.map(({ sessionId }) => sessionId)).toEqual([second.sessionId, third.sessionId]);
     });
 
-    test("shows what was there throughout, whatever is created between its pages", async (world) => {
+    test("creating a session between two pages causes no session to be skipped or repeated", async (world) => {
       const sessions = await createMany(world, 4);
       const page = await world.store.sessions.list({
         tenantId: TENANT,
@@ -141,7 +142,7 @@ export function describeList(test: ContractCase): void {
   });
 }
 
-/** Sessions a second apart, under a policy without limit. */
+/** Creates sessions one second apart, without a session limit. */
 async function createMany(
   world: World,
   count: number,

@@ -22,24 +22,24 @@ export function describeMeasure(test: ContractCase): void {
 
   const nothing = { liveSessions: 0, keptSessions: 0, expiredSessions: 0, logEvents: 0 };
 
-  describe("measure", () => {
-    test("tells all sixteen partitions, empty ones too", async (world) => {
+  describe("measuring partitions for metrics", () => {
+    test("measure() reports all 16 partitions, including empty ones", async (world) => {
       const sizes = await world.store.measure();
 
       expect(sizes.map(({ partition }) => partition)).toEqual([...Array(16).keys()]);
       expect(await size(world)).toEqual(nothing);
     });
 
-    test("tells how far the time is ahead of a clock that was set back", async (world) => {
+    test("measure() reports how far store time is ahead of a clock that was set back", async (world) => {
       await world.head();
       await world.at(-3_600_000);
 
-      // On Redis the machine's clock is the real one, and far more behind than that.
+      // With Redis, the gap is measured against the machine's real clock, so it is much larger.
       expect((await measured(world)).aheadMs).toBeGreaterThanOrEqual(3_600_000);
     });
 
     test(
-      "tells how much of the audit trail there is, its age, and what made room",
+      "measure() reports each audit stream's length, oldest entry age and evictions",
       async (world) => {
         const empty = { entries: 0, oldestAgeMs: 0, displaced: 0, missed: 0 };
         expect((await measured(world)).audit).toEqual([
@@ -60,7 +60,7 @@ export function describeMeasure(test: ContractCase): void {
       { auditLength: 3 },
     );
 
-    test("counts a session as live, and once it is revoked as kept", async (world) => {
+    test("a revoked session leaves the active count but stays in the stored count", async (world) => {
       const session = await world.create();
       expect(await size(world)).toEqual({ ...nothing, liveSessions: 1, keptSessions: 1 });
 
@@ -69,7 +69,7 @@ export function describeMeasure(test: ContractCase): void {
       expect(await size(world)).toEqual({ ...nothing, keptSessions: 1, logEvents: 1 });
     });
 
-    test("counts a second end of the same session as nothing", async (world) => {
+    test("revoking a session twice does not change the active or expired counts again", async (world) => {
       const session = await world.create();
       await world.revoke(session);
       await world.revoke(session);
@@ -77,7 +77,7 @@ export function describeMeasure(test: ContractCase): void {
       expect(await size(world)).toMatchObject({ liveSessions: 0, expiredSessions: 0 });
     });
 
-    test("counts an expiry when it is written, once", async (world) => {
+    test("an expiry is counted once, when the reaper records it", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
 
       await world.at(60_000);
@@ -90,7 +90,7 @@ export function describeMeasure(test: ContractCase): void {
       expect(await size(world)).toEqual({ ...nothing, expiredSessions: 1 });
     });
 
-    test("counts an expiry that was never written when its record goes", async (world) => {
+    test("an expiry is counted even if the reaper first sees the session when deleting it", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
 
       await world.at(70_000);
@@ -99,7 +99,7 @@ export function describeMeasure(test: ContractCase): void {
       expect(await size(world)).toEqual({ ...nothing, expiredSessions: 1 });
     });
 
-    test("counts what a cutoff ended as no expiry", async (world) => {
+    test("a session revoked with its subject is not counted as expired", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
       await world.revokeSubject();
 

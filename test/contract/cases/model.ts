@@ -6,11 +6,11 @@ import { SEED } from "../../../fixtures/seed.js";
 import { type ContractCase, freshDigest, PARTITION, type Ticket, type World } from "../world.js";
 
 /*
- * Random sequences of everything one can do to a few sessions, against a model so
- * small that it can be checked by eye: a session is alive until it is revoked, is
- * under a cutoff, or has not been used for the idle timeout. The model knows
- * nothing of indexes, generations, requests or graces; it must agree all the same
- * (S-08: no path leaves REVOKED; S-02: no path makes a session).
+ * Runs random sequences of session operations against the store and against a minimal model. In the
+ * model, a session is active until it is revoked, individually or by a cutoff, or reaches a
+ * deadline. The model has no indexes, generations, request ids or grace periods, but the store must
+ * still agree with it (S-08: a revoked session never becomes active; S-02: a guessed token never
+ * yields a session).
  */
 
 const IDLE_MS = 40_000;
@@ -64,7 +64,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** The model, and the same steps in the store. */
+/** Applies each step to both the model and the store. */
 class Run {
   readonly #world: World;
   readonly #sessions: ModelSession[] = [];
@@ -214,7 +214,8 @@ class Run {
 
   #end(isMeant: (session: ModelSession) => boolean): void {
     for (const session of this.#sessions) {
-      // One that has expired may have left the index, out of a revocation's reach; it is dead.
+      // An expired session may already have left the subject's index, so a revocation can miss it.
+      // It is invalid either way.
       session.revoked ||= this.#isLive(session) && isMeant(session);
     }
   }
@@ -226,16 +227,16 @@ class Run {
   }
 }
 
-/** The store against the model. */
+/** Tests the store against the reference model. */
 export function describeModel(test: ContractCase): void {
-  describe("any sequence of commands", () => {
+  describe("random sequences of commands", () => {
     for (let run = 0; run < 20; run += 1) {
       const seed = SEED + run;
       const steps = fc.sample(fc.array(step, { minLength: 30, maxLength: 60 }), {
         seed,
         numRuns: 3,
       });
-      test(`agrees with the model of liveness, seed ${seed}, S-08`, async (world) => {
+      test(`the store and a reference model agree on which sessions are valid, seed ${seed}, S-08`, async (world) => {
         const model = new Run(world);
         for (const next of steps.flat()) {
           await model.take(next);

@@ -4,7 +4,7 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, PARTITION, type World } from "../world.js";
 
-/** Appends `count` events that need no sessions. */
+/** Appends `count` events by revoking the tenant, which needs no sessions. */
 async function append(world: World, count: number): Promise<void> {
   for (let number = 0; number < count; number += 1) {
     await world.revokeTenant();
@@ -23,16 +23,16 @@ async function sequencesAfter(world: World, position: Revision): Promise<readonl
   return (await world.events(position)).map(({ revision }) => revision.sequence);
 }
 
-/** The log: order, limits, trimming. */
+/** Tests reading the revocation log: ordering, page limits, trimming and resuming. */
 export function describeLog(test: ContractCase): void {
-  describe("the log", () => {
-    test("begins at sequence zero of a generation in unix microseconds", async (world) => {
+  describe("reading the revocation log", () => {
+    test("a new log starts at sequence 0, with the current Unix time in microseconds as its generation", async (world) => {
       expect(await world.head()).toEqual(world.start);
       expect(world.start).toMatchObject({ partition: PARTITION, sequence: 0 });
       expect(Math.abs(world.start.generation / 1_000 - Date.now())).toBeLessThan(60_000);
     });
 
-    test("is dense and in order, R3", async (world) => {
+    test("log events have consecutive sequence numbers, R3", async (world) => {
       await append(world, 5);
 
       const events = await world.events();
@@ -42,7 +42,7 @@ export function describeLog(test: ContractCase): void {
       );
     });
 
-    test("is dense and in order under concurrent appends", async (world) => {
+    test("log events have consecutive sequence numbers under concurrent appends", async (world) => {
       await Promise.all(Array.from({ length: 50 }, () => world.revokeTenant()));
 
       expect(await sequencesAfter(world, world.start)).toEqual(
@@ -50,7 +50,7 @@ export function describeLog(test: ContractCase): void {
       );
     });
 
-    test("answers a pull without position with the head alone", async (world) => {
+    test("reading the log without a position returns its newest revision and no events", async (world) => {
       await append(world, 2);
 
       expect(await world.store.log.pull(PARTITION, undefined, 10)).toEqual({
@@ -61,7 +61,7 @@ export function describeLog(test: ContractCase): void {
       });
     });
 
-    test("answers a pull at the head with nothing new", async (world) => {
+    test("reading the log from its newest revision returns no events", async (world) => {
       await append(world, 2);
       const head = after(world.start, 2);
 
@@ -74,7 +74,7 @@ export function describeLog(test: ContractCase): void {
     });
 
     for (const limit of [1, 2, 4, 5, 6]) {
-      test(`answers a pull of ${limit} with as many and says how far they reach`, async (world) => {
+      test(`reading the log with a limit of ${limit} returns at most that many events and the revision reached`, async (world) => {
         await append(world, 5);
 
         const pulled = await world.store.log.pull(PARTITION, world.start, limit);
@@ -85,7 +85,7 @@ export function describeLog(test: ContractCase): void {
       });
     }
 
-    test("of one partition says nothing of another", async (world) => {
+    test("appending to one partition's log does not advance another partition's log", async (world) => {
       const other = (PARTITION + 1) % 16;
       const before = (await world.store.log.pull(other, undefined, 1)).head;
       await append(world, 2);
@@ -93,7 +93,7 @@ export function describeLog(test: ContractCase): void {
       expect((await world.store.log.pull(other, undefined, 1)).head).toEqual(before);
     });
 
-    test("nudges its listeners after an append, until they leave", async (world) => {
+    test("an append notifies subscribed listeners, but not those that have unsubscribed", async (world) => {
       const heard: number[] = [];
       const arrived = new Promise<void>((resolve) => {
         world.store.log.onNudge((partition) => {
@@ -111,7 +111,7 @@ export function describeLog(test: ContractCase): void {
       expect(never).toEqual([]);
     });
 
-    test("names each event's id, so that it is known over changes of history", async (world) => {
+    test("each log event has a distinct event id", async (world) => {
       await world.revokeTenant();
       await world.revokeTenant();
 
@@ -125,9 +125,9 @@ export function describeLog(test: ContractCase): void {
   describeDeployment(test);
 }
 
-/** The resume table (P-11 to P-17), the rows of one history. */
+/** Tests the rules for resuming the log (P-11 to P-17) within one generation. */
 function describeResume(test: ContractCase): void {
-  describe("a position in the same generation", () => {
+  describe("resuming the log within one generation", () => {
     for (const [offset, verdict] of [
       [-2, "too-old"],
       [-1, "too-old"],
@@ -135,7 +135,7 @@ function describeResume(test: ContractCase): void {
       [1, "continue"],
     ] as const) {
       test(
-        `${offset} from the last one trimmed is ${verdict}`,
+        `resuming at offset ${offset} from the last trimmed event returns "${verdict}"`,
         async (world) => {
           await append(world, 8);
 
@@ -146,7 +146,7 @@ function describeResume(test: ContractCase): void {
     }
 
     test(
-      "that is too old is told the head and nothing else, F-15",
+      'resuming from a trimmed position returns "too-old" with the newest revision and no events, F-15',
       async (world) => {
         await append(world, 8);
 
@@ -161,7 +161,7 @@ function describeResume(test: ContractCase): void {
     );
 
     test(
-      "that is the last one trimmed reads on without a gap",
+      "resuming from the last trimmed event returns all retained events without a gap",
       async (world) => {
         await append(world, 8);
 
@@ -175,7 +175,7 @@ function describeResume(test: ContractCase): void {
       [0, "continue"],
       [1, "behind"],
     ] as const) {
-      test(`${offset} from the head is ${verdict}`, async (world) => {
+      test(`resuming at offset ${offset} from the newest revision returns "${verdict}"`, async (world) => {
         await append(world, 3);
 
         expect(await verdictAt(world, after(world.start, 3 + offset))).toBe(verdict);
@@ -184,10 +184,10 @@ function describeResume(test: ContractCase): void {
   });
 }
 
-/** The resume table (P-11 to P-17), the rows of a history that changed. */
+/** Tests the rules for resuming the log (P-11 to P-17) across generations. */
 function describeForks(test: ContractCase): void {
-  describe("a position over a change of history", () => {
-    test("is in a generation that is later than any before", async (world) => {
+  describe("resuming the log after a failover starts a new generation", () => {
+    test("a new log generation has a higher number and restarts at sequence 0", async (world) => {
       await append(world, 3);
       await world.openGeneration();
 
@@ -204,7 +204,7 @@ function describeForks(test: ContractCase): void {
       [4, "history-forked"],
       [5, "history-forked"],
     ] as const) {
-      test(`at ${sequence}, where the fork happened at 3, is ${verdict}`, async (world) => {
+      test(`resuming at sequence ${sequence} after a failover lost the events above 3 returns "${verdict}"`, async (world) => {
         await append(world, 5);
         await world.openGeneration(2);
 
@@ -212,7 +212,7 @@ function describeForks(test: ContractCase): void {
       });
     }
 
-    test("before the fork reads what survived and then the new generation", async (world) => {
+    test("resuming from before a failover returns the surviving events, then the new generation's", async (world) => {
       await append(world, 5);
       await world.openGeneration(2);
       await append(world, 2);
@@ -228,7 +228,7 @@ function describeForks(test: ContractCase): void {
       ]);
     });
 
-    test("reads over the fork in pages of one", async (world) => {
+    test("reading one event at a time crosses from the old log generation into the new one", async (world) => {
       await append(world, 2);
       await world.openGeneration(1);
       await append(world, 1);
@@ -242,7 +242,7 @@ function describeForks(test: ContractCase): void {
       expect(await verdictAt(world, second.through)).toBe("continue");
     });
 
-    test("is judged by every fork since", async (world) => {
+    test("after two failovers, a position can be resumed only if its event survived in its generation", async (world) => {
       await append(world, 4);
       await world.openGeneration(1);
       const second = await world.head();
@@ -258,7 +258,7 @@ function describeForks(test: ContractCase): void {
     });
 
     test(
-      "that was trimmed is too old, fork or no fork",
+      'a trimmed position in an older log generation returns "too-old"',
       async (world) => {
         await append(world, 5);
         await world.openGeneration(1);
@@ -272,7 +272,7 @@ function describeForks(test: ContractCase): void {
       { logRetention: 4 },
     );
 
-    test("in a generation before all that is known is too old", async (world) => {
+    test('a position older than every known log generation returns "too-old"', async (world) => {
       const older = { ...world.start, generation: world.start.generation - 1 };
       expect(await verdictAt(world, older)).toBe("too-old");
 
@@ -282,13 +282,13 @@ function describeForks(test: ContractCase): void {
       expect(await verdictAt(world, older)).toBe("too-old");
     });
 
-    test("in a newer generation is ahead of this replica", async (world) => {
+    test('a position in a generation newer than the store\'s returns "behind"', async (world) => {
       const newer = { ...world.start, generation: world.start.generation + 1 };
 
       expect(await verdictAt(world, newer)).toBe("behind");
     });
 
-    test("does not bring a revoked session back, F-18", async (world) => {
+    test("a new log generation does not revive revoked sessions, F-18", async (world) => {
       const revoked = await world.create();
       const cut = await world.create();
       await world.revoke(revoked);
@@ -301,7 +301,7 @@ function describeForks(test: ContractCase): void {
       expect(await world.outcome(login)).toBe("valid");
     });
 
-    test("leaves live sessions alive and under later cutoffs", async (world) => {
+    test("a session stays valid in a new log generation and can still be revoked with its subject", async (world) => {
       const session = await world.create();
       await world.openGeneration();
       expect(await world.outcome(session)).toBe("valid");
@@ -315,7 +315,7 @@ function describeForks(test: ContractCase): void {
 
 function describeDeployment(test: ContractCase): void {
   describe("a deployment id", () => {
-    test("stays the same and says nothing", async (world) => {
+    test("the deployment id is a stable alphanumeric string of 16 to 64 characters", async (world) => {
       const id = await world.store.deploymentId();
 
       expect(id).toMatch(/^[0-9A-Za-z]{16,64}$/);

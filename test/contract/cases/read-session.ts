@@ -4,12 +4,12 @@ import { type ContractCase, freshDigest, START_MS, TENANT } from "../world.js";
 
 /** Contract cases for reading one record. */
 export function describeRead(test: ContractCase): void {
-  describe("a read", () => {
-    test("of an unknown id finds nothing", async (world) => {
+  describe("reading a session", () => {
+    test("reading an unknown session id returns nothing", async (world) => {
       expect(await world.store.sessions.read(world.createCommand().sessionId)).toBeUndefined();
     });
 
-    test("under the condition of a recovery token finds that session alone", async (world) => {
+    test("a read conditional on a recovery token succeeds only for the matching token and tenant", async (world) => {
       const recoveryDigest = freshDigest();
       const { sessionId } = await world.create({ recoveryDigest });
       const other = await world.create();
@@ -30,7 +30,7 @@ export function describeRead(test: ContractCase): void {
       expect(await world.store.sessions.read(other.sessionId, { recoveryDigest })).toBeUndefined();
     });
 
-    test("is no use of the session", async (world) => {
+    test("reading a session does not record activity", async (world) => {
       const session = await world.create();
       await world.at(120_000);
 
@@ -40,7 +40,7 @@ export function describeRead(test: ContractCase): void {
       expect((await world.validate(session)).record?.lastSeenAtMs).toBe(START_MS);
     });
 
-    test("shows a session under a cutoff as revoked, with the cutoff's reason", async (world) => {
+    test("reading a session that was revoked with its subject returns that revocation's reason and time", async (world) => {
       const session = await world.create();
       await world.at(1_000);
       await world.revokeSubject();

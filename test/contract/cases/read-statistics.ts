@@ -21,10 +21,10 @@ async function firstDay(world: World, tenantId?: string): Promise<object> {
   return Object.fromEntries((await read(world, tenantId)).days[0]?.counts ?? []);
 }
 
-/** The counts of days. */
+/** Tests the daily session statistics. */
 export function describeStatistics(test: ContractCase): void {
-  describe("the statistics", () => {
-    test("count creations, rejections and ends once, for their tenant and for all", async (world) => {
+  describe("daily statistics", () => {
+    test("statistics count each creation, rejection and revocation once, per tenant and in total", async (world) => {
       const policy = { ...LASTING, maxSessionsPerSubject: 1, limitAction: "deny" } as const;
       const session = await world.create({ policy, request: request("login") });
       await world.create({ policy, request: request("login") });
@@ -41,7 +41,7 @@ export function describeStatistics(test: ContractCase): void {
       expect(await firstDay(world, "")).toMatchObject({ created: 2, "peak:0": 2 });
     });
 
-    test("count a subject once in a day and once in a period, and no visitor", async (world) => {
+    test("statistics count each subject once per day and once per period, excluding anonymous sessions", async (world) => {
       for (const subject of ["alice", "alice", "bob", ""]) await world.create({ subject });
       await world.at(DAY_MS);
       for (const subject of ["alice", "carol"]) await world.create({ subject });
@@ -52,7 +52,7 @@ export function describeStatistics(test: ContractCase): void {
       });
     });
 
-    test("put a duration at a bound into its bucket, and a second more into the next", async (world) => {
+    test("a session lifetime equal to a bucket's bound falls in that bucket, and 1 s more in the next", async (world) => {
       const seconds = AGE_BOUNDS_SECONDS.flatMap((bound) => [bound, bound + 1]);
       const sessions = await Promise.all(
         seconds.map(() => world.create({ subject: "", policy: LASTING })),
@@ -69,7 +69,7 @@ export function describeStatistics(test: ContractCase): void {
       ]);
     });
 
-    test("have no active session of a tenant right after its revocation", async (world) => {
+    test("statistics show no active sessions immediately after the tenant is revoked", async (world) => {
       await world.create();
 
       await world.revokeTenant();
@@ -77,7 +77,7 @@ export function describeStatistics(test: ContractCase): void {
       expect(await read(world)).toMatchObject({ active: 0 });
     });
 
-    test("are kept for a bounded number of tenants, and say so", async (world) => {
+    test("a tenant beyond the limit on tracked tenants is flagged as incomplete but counted in the total", async (world) => {
       for (let tenant = 0; tenant < STATISTICS_TENANTS_MAX; tenant += 1) {
         await world.create({ tenantId: `made-up-${tenant}`, subject: "" });
       }
@@ -93,7 +93,7 @@ export function describeStatistics(test: ContractCase): void {
       expect(await firstDay(world, "")).toMatchObject({ created: STATISTICS_TENANTS_MAX + 1 });
     });
 
-    test("count the uses of a session that are written anyway", async (world) => {
+    test("a session's activity count increases at most once per touch interval", async (world) => {
       const session = await world.create();
 
       for (const atMs of [1, 60_000, 60_001, 120_000]) {
@@ -104,7 +104,7 @@ export function describeStatistics(test: ContractCase): void {
       expect(await world.store.sessions.read(session.sessionId)).toMatchObject({ recordedUses: 2 });
     });
 
-    test("tell how late the reaper is, what it removed, and how idle sessions are", async (world) => {
+    test("measure() reports the reaper's lag, the records it deleted and the sessions' idle times", async (world) => {
       await world.create({ policy: LASTING });
       await world.revoke(await world.create({ policy: { retentionMs: 10_000 } }));
       await world.at(15_000);

@@ -11,7 +11,7 @@ import {
   type World,
 } from "../world.js";
 
-/** Contract cases for reaping: records leave the store, and none too early. */
+/** Tests the reaper, which must delete every session record eventually but never too early. */
 export function describeReap(test: ContractCase): void {
   async function reap(world: World, limit = 1_000): Promise<number> {
     return await world.store.sessions.reap(PARTITION, limit);
@@ -22,7 +22,7 @@ export function describeReap(test: ContractCase): void {
   }
 
   describe("the reaper", () => {
-    test("looks at nothing before a deadline", async (world) => {
+    test("the reaper does not process a session before its deadline", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 60_000 } });
 
       await world.at(59_999);
@@ -31,7 +31,7 @@ export function describeReap(test: ContractCase): void {
       expect(await reap(world)).toBe(1);
     });
 
-    test("reschedules a session that was used since", async (world) => {
+    test("the reaper reschedules a session whose idle deadline was extended by activity", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       await world.at(59_999);
       await world.use(session);
@@ -47,7 +47,7 @@ export function describeReap(test: ContractCase): void {
       ["idle", { idleTimeoutMs: 60_000, retentionMs: 10_000 }],
       ["absolute", { idleTimeoutMs: 0, absoluteTimeoutMs: 60_000, retentionMs: 10_000 }],
     ] as const) {
-      test(`keeps an expired session for its retention (${name})`, async (world) => {
+      test(`the reaper deletes a session past its ${name} deadline only after the retention period`, async (world) => {
         const session = await world.create({ policy });
 
         await world.at(69_999);
@@ -61,7 +61,7 @@ export function describeReap(test: ContractCase): void {
       });
     }
 
-    test("keeps an idle session for as long as it can be recovered", async (world) => {
+    test("the reaper keeps an idle-expired session until its recovery window closes", async (world) => {
       const session = await world.create({
         policy: { idleTimeoutMs: 60_000, retentionMs: 10_000, recoveryWindowMs: 3_600_000 },
       });
@@ -74,7 +74,7 @@ export function describeReap(test: ContractCase): void {
       expect(await isGone(world, session)).toBe(true);
     });
 
-    test("looks at no more than it was told", async (world) => {
+    test("one reaper call processes no more sessions than its limit", async (world) => {
       for (let count = 0; count < 7; count += 1) {
         await world.create({ subject: "", policy: { idleTimeoutMs: 1_000, retentionMs: 0 } });
       }
@@ -86,7 +86,7 @@ export function describeReap(test: ContractCase): void {
       expect(await reap(world, 3)).toBe(0);
     });
 
-    test("does not touch other partitions", async (world) => {
+    test("reaping one partition does not delete sessions in another", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 1_000, retentionMs: 0 } });
       await world.at(1_000);
 
@@ -95,7 +95,7 @@ export function describeReap(test: ContractCase): void {
       expect(await isGone(world, session)).toBe(false);
     });
 
-    test("appends no event: expiry is no news to a client that knows the deadline", async (world) => {
+    test("the reaper logs no event for an expiry, because clients already know the deadline", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 1_000, retentionMs: 0 } });
       await world.at(1_000);
       await reap(world);
@@ -104,8 +104,8 @@ export function describeReap(test: ContractCase): void {
     });
   });
 
-  describe("a subject's index", () => {
-    test("keeps an id under a cutoff until its end is written", async (world) => {
+  describe("the index of a subject's sessions", () => {
+    test("a session revoked with its subject stays revoked after the subject's index is emptied", async (world) => {
       const session = await world.create({
         policy: { idleTimeoutMs: 60_000, retentionMs: 600_000 },
       });
@@ -116,14 +116,14 @@ export function describeReap(test: ContractCase): void {
       await reap(world);
       await world.revoke(login);
 
-      // Every id has left the index, and the subject's cutoff with the last one.
+      // The index is now empty, and the subject's cutoff was deleted with its last id.
       expect(await world.validate(session)).toMatchObject({
         outcome: "revoked",
         end: { reason: "admin", atMs: START_MS },
       });
     });
 
-    test("keeps a live session that the reaper looked at", async (world) => {
+    test("a session that the reaper rescheduled can still be revoked with its subject", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       await world.at(59_999);
       await world.use(session);
@@ -135,7 +135,7 @@ export function describeReap(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("revoked");
     });
 
-    test("keeps its cutoff while an id is left whose end is not written", async (world) => {
+    test("a subject revocation stays in force after the session that it exempted is revoked", async (world) => {
       const covered = await world.create();
       const spared = await world.create();
       await world.revokeSubject({ exceptSessionId: spared.sessionId });
@@ -145,7 +145,7 @@ export function describeReap(test: ContractCase): void {
       expect(await world.outcome(covered)).toBe("revoked");
     });
 
-    test("loses its cutoff only with its last id", async (world) => {
+    test("a subject revocation stays in force after a later session is created and revoked", async (world) => {
       const [first, second] = [await world.create(), await world.create()];
       await world.revokeSubject();
       const login = await world.create();
@@ -155,7 +155,7 @@ export function describeReap(test: ContractCase): void {
       expect(await world.outcome(second)).toBe("revoked");
     });
 
-    test("that was emptied by creations keeps what they pruned dead", async (world) => {
+    test("revoked sessions stay revoked after later creations prune them from the subject's index", async (world) => {
       const sessions = [await world.create(), await world.create(), await world.create()];
       await world.revokeSubject();
       const login = await world.create();
@@ -177,7 +177,7 @@ export function describeReap(test: ContractCase): void {
       ["a creation", async (world: World) => await world.create()],
       ["the reaper", async (world: World) => await reap(world)],
     ] as const) {
-      test(`lets an expired id go with its end, which a cutoff cannot change (${how})`, async (world) => {
+      test(`once ${how} records a session's expiry, revoking its subject does not change the outcome`, async (world) => {
         const policy = { retentionMs: 600_000 };
         const idle = await world.create({ policy: { ...policy, idleTimeoutMs: 60_000 } });
         const absolute = await world.create({ policy: { ...policy, absoluteTimeoutMs: 60_000 } });
@@ -192,7 +192,7 @@ export function describeReap(test: ContractCase): void {
           },
         ]);
 
-        // Another session keeps the cutoff in force, and takes it along when it goes.
+        // The cutoff is stored only while this other session is in the index.
         const other = await world.create();
         const { revision } = mustBe(await world.revokeSubject(), "revoked");
         const during = [await world.validate(idle), await world.validate(absolute)];
@@ -210,7 +210,7 @@ export function describeReap(test: ContractCase): void {
         }
       });
 
-      test(`lets an expired id go, and it can still be revoked (${how})`, async (world) => {
+      test(`after ${how} records a session's expiry, the session can still be revoked by id`, async (world) => {
         const session = await world.create({
           policy: { idleTimeoutMs: 60_000, retentionMs: 600_000 },
         });
@@ -226,7 +226,7 @@ export function describeReap(test: ContractCase): void {
         expect((await world.revoke(session)).kind).toBe("already-revoked");
       });
 
-      test(`deletes what was pruned when its retention is over (${how})`, async (world) => {
+      test(`after ${how} records a session's expiry, the session is deleted when its retention ends`, async (world) => {
         const session = await world.create({
           policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 },
         });
@@ -242,11 +242,12 @@ export function describeReap(test: ContractCase): void {
       });
     }
 
-    test("misses no id whose record has no end, whatever happened", async (world) => {
+    test("after random operations, the subject's index still holds every session not recorded as ended", async (world) => {
       const sessions = await liveThrough(world, 600);
 
-      // All that the index holds is revoked through it; a cutoff then covers whatever else has no
-      // end written. A session that it covers was out of the index and had none.
+      // The device revocation reaches every session in the index. The subject cutoff then covers
+      // any other session without a recorded end, so a session with the cutoff's reason was missing
+      // from the index.
       await world.store.sessions.revokeDevice(world.deviceCommand({ cause: cause("user-logout") }));
       const probe = await world.create({ policy: { maxSessionsPerSubject: 0 } });
       await world.revokeSubject({ cause: cause("security-policy") });
@@ -261,7 +262,7 @@ export function describeReap(test: ContractCase): void {
       );
     });
 
-    test("keeps a session that can be recovered through a creation", async (world) => {
+    test("a recoverable session can still be revoked with its subject after another login", async (world) => {
       const policy = { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 };
       const idle = await world.create({ policy });
       await world.at(1_000);
@@ -272,7 +273,7 @@ export function describeReap(test: ContractCase): void {
       expect(await world.outcome(idle)).toBe("revoked");
     });
 
-    test("keeps a session that can be recovered through the reaper", async (world) => {
+    test("a recoverable session can still be revoked with its subject after the reaper has run", async (world) => {
       const policy = { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 };
       const idle = await world.create({ policy });
       await world.at(1_000);
@@ -283,7 +284,7 @@ export function describeReap(test: ContractCase): void {
       expect(await world.outcome(idle)).toBe("revoked");
     });
 
-    test("lets wider cutoffs hold for as long as a session can live", async (world) => {
+    test("a tenant revocation stays in force until the session's absolute deadline", async (world) => {
       const session = await world.create({
         policy: { idleTimeoutMs: 0, absoluteTimeoutMs: 3_600_000 },
       });
@@ -298,7 +299,8 @@ export function describeReap(test: ContractCase): void {
 }
 
 /**
- * Creates, uses, expires, revokes and reaps one subject's sessions, by the seed; all it created.
+ * Randomly creates, uses, expires, revokes and reaps one subject's sessions, using the test seed.
+ * Returns every session that it created.
  */
 async function liveThrough(world: World, steps: number): Promise<readonly Ticket[]> {
   const sessions: Ticket[] = [];

@@ -32,7 +32,7 @@ interface Recoverable extends Ticket {
 type Overrides = Parameters<World["tryCreate"]>[0];
 type Created = Extract<CreateResult, { kind: "created" }>;
 
-/** Continuing a session that ended by idleness: a creation that names it. */
+/** Tests recovery, which creates a new session to continue one that expired through inactivity. */
 export function describeRecover(test: ContractCase): void {
   async function create(
     world: World,
@@ -72,8 +72,8 @@ export function describeRecover(test: ContractCase): void {
     }
   }
 
-  describe("a recovery", () => {
-    test("for another client is shown as ended where a cutoff of that client covers it", async (world) => {
+  describe("recovering an idle-expired session", () => {
+    test("a session recovered under a client id that was revoked earlier is returned as revoked", async (world) => {
       const former = await create(world);
       await world.revokeTenant({ clientId: "app" });
       await world.at(IDLE_MS);
@@ -81,7 +81,7 @@ export function describeRecover(test: ContractCase): void {
       expect((await recover(world, former, { clientId: "app" })).record.state).toBe("revoked");
     });
 
-    test("makes a new session, and ends the old one with an event in the same step", async (world) => {
+    test('a recovery creates a new session and revokes the old one as "replaced" with one event', async (world) => {
       const former = await create(world);
       await world.at(IDLE_MS);
 
@@ -103,7 +103,7 @@ export function describeRecover(test: ContractCase): void {
       ]);
     });
 
-    test("makes nothing younger: creation, authentication and absolute deadline stay", async (world) => {
+    test("a recovered session keeps the original creation time, authentication time and absolute deadline", async (world) => {
       const checked = { aal: 1, amr: ["pwd"], authenticationAgeMs: 5_000 };
       const former = await create(world, { checked });
       await world.at(IDLE_MS);
@@ -122,7 +122,7 @@ export function describeRecover(test: ContractCase): void {
       expect((await world.validate(heir)).authenticatedAtMs).toBe(START_MS - 5_000);
     });
 
-    test("takes over a shorter absolute timeout that its policy has by now", async (world) => {
+    test("a recovered session adopts the policy's absolute timeout if that has since been shortened", async (world) => {
       const former = await create(world);
       await world.at(IDLE_MS);
 
@@ -138,7 +138,7 @@ export function describeRecover(test: ContractCase): void {
       [IDLE_MS + WINDOW_MS - 1, "created"],
       [IDLE_MS + WINDOW_MS, "unrecoverable"],
     ] as const) {
-      test(`${offsetMs - IDLE_MS} ms after the idle deadline is ${kind}`, async (world) => {
+      test(`a recovery ${offsetMs - IDLE_MS} ms after the idle deadline, with a one-hour window, returns "${kind}"`, async (world) => {
         const former = await create(world);
         await world.at(offsetMs);
 
@@ -151,14 +151,14 @@ export function describeRecover(test: ContractCase): void {
       });
     }
 
-    test("is refused past the absolute deadline, although idleness came first", async (world) => {
+    test("a recovery is rejected after the absolute deadline, even if the session went idle first", async (world) => {
       const former = await create(world, { policy: { absoluteTimeoutMs: 2 * IDLE_MS } });
       await world.at(2 * IDLE_MS);
 
       expect(await tryRecover(world, former)).toMatchObject({ outcome: "expired-absolute" });
     });
 
-    test("is refused where the session was created without a window", async (world) => {
+    test("a recovery is rejected if the session was created without a recovery window", async (world) => {
       const former = await create(world, { policy: { recoveryWindowMs: 0 } });
       await world.at(IDLE_MS);
 
@@ -170,25 +170,28 @@ export function describeRecover(test: ContractCase): void {
     });
 
     for (const [name, revoke] of [
-      ["the session", async (world: World, ticket: Ticket) => await world.revoke(ticket)],
-      ["its subject", async (world: World) => await world.revokeSubject()],
+      ["the original session", async (world: World, ticket: Ticket) => await world.revoke(ticket)],
+      ["the session's subject", async (world: World) => await world.revokeSubject()],
       [
-        "its device",
+        "the session's device",
         async (world: World) => await world.store.sessions.revokeDevice(world.deviceCommand()),
       ],
-      ["its tenant", async (world: World) => await world.revokeTenant()],
-      ["its client", async (world: World) => await world.revokeTenant({ clientId: "web" })],
+      ["the session's tenant", async (world: World) => await world.revokeTenant()],
       [
-        "what was created before",
+        "the session's client id",
+        async (world: World) => await world.revokeTenant({ clientId: "web" }),
+      ],
+      [
+        "every session older than a given time",
         async (world: World) => await world.revokeTenant({ createdBeforeMs: START_MS + 1 }),
       ],
-      ["everybody", async (world: World) => await world.revokeScope({ kind: "all" })],
+      ["every session", async (world: World) => await world.revokeScope({ kind: "all" })],
     ] as const) {
       for (const [when, atMs] of [
         ["before", IDLE_MS - 1],
         ["after", IDLE_MS + 1],
       ] as const) {
-        test(`is refused where ${name} was revoked ${when} the idle deadline`, async (world) => {
+        test(`a recovery is rejected if ${name} was revoked ${when} the idle deadline`, async (world) => {
           const former = await create(world);
           await world.at(atMs);
           await revoke(world, former);
@@ -202,7 +205,7 @@ export function describeRecover(test: ContractCase): void {
         });
       }
 
-      test(`lets its session end where ${name} is revoked afterwards`, async (world) => {
+      test(`revoking ${name} after a recovery also revokes the recovered session`, async (world) => {
         const former = await create(world);
         await world.at(IDLE_MS);
         const heir = await recover(world, former);
@@ -213,7 +216,7 @@ export function describeRecover(test: ContractCase): void {
       });
     }
 
-    test("by 16 at once lets one through", async (world) => {
+    test('only one of 16 concurrent recoveries succeeds, and the others return "rotated"', async (world) => {
       const former = await create(world);
       await world.at(IDLE_MS);
 
@@ -229,7 +232,7 @@ export function describeRecover(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("that is repeated has the same result, until its session has moved on", async (world) => {
+    test("a retried recovery returns the same result until the recovered session is revoked", async (world) => {
       const former = await create(world);
       await world.at(IDLE_MS);
       const first = await recover(world, former, { request: request("a") });
@@ -261,7 +264,7 @@ export function describeRecover(test: ContractCase): void {
       ["less than 30 s", 29_999, "rotated"],
       ["30 s", 30_000, "revoked"],
     ] as const) {
-      test(`with a token that was spent ${name} ago is ${outcome}`, async (world) => {
+      test(`reusing a recovery token ${name} after its first use returns "${outcome}"`, async (world) => {
         const former = await create(world);
         await world.at(IDLE_MS);
         const second = await recover(world, former);
@@ -277,13 +280,13 @@ export function describeRecover(test: ContractCase): void {
         expect(refusal.revision).toEqual(isReuse ? await world.head() : undefined);
         expect(await world.outcome(third)).toBe(isReuse ? "revoked" : "valid");
         expect(await world.events()).toHaveLength(isReuse ? 3 : 2);
-        // A second attempt ends nothing again.
+        // A second attempt revokes nothing more.
         await tryRecover(world, second);
         expect(await world.events()).toHaveLength(isReuse ? 3 : 2);
       });
     }
 
-    test("finds no session by another token, tenant or subject", async (world) => {
+    test('a recovery with the wrong token, session id, tenant or subject returns "not-found"', async (world) => {
       const former = await create(world);
       await world.at(IDLE_MS);
 
@@ -308,7 +311,7 @@ export function describeRecover(test: ContractCase): void {
       expect((await recover(world, former)).kind).toBe("created");
     });
 
-    test("of an anonymous session is one too", async (world) => {
+    test("an anonymous session can be recovered, and revoking its old id revokes the new session", async (world) => {
       const former = await create(world, { subject: "" });
       await world.at(IDLE_MS);
 
@@ -318,7 +321,7 @@ export function describeRecover(test: ContractCase): void {
       expect(await world.outcome(heir)).toBe("revoked");
     });
 
-    test("takes the token of the last rotation alone", async (world) => {
+    test("only the recovery token from the latest rotation is accepted", async (world) => {
       const former = await create(world);
       const recoveryDigest = freshDigest();
       await world.rotate(former, "periodic", { recoveryDigest });
@@ -328,7 +331,7 @@ export function describeRecover(test: ContractCase): void {
       expect((await recover(world, { ...former, recoveryDigest })).kind).toBe("created");
     });
 
-    test("leaves an entry of its own in the audit trail, and one of the end", async (world) => {
+    test("a recovery writes audit entries for both the new session and the replaced one", async (world) => {
       const former = await create(world);
       await world.at(IDLE_MS);
       const audit = { method: "coatcheck.v1.SessionService/RecoverSession", caller: "orders" };
@@ -345,7 +348,7 @@ export function describeRecover(test: ContractCase): void {
   });
 
   describe("a recovered session", () => {
-    test("ends with each id that it had before, however many, and is named", async (world) => {
+    test("after three recoveries, revoking any id in the chain revokes and reports the newest session", async (world) => {
       for (const named of [0, 1, 2, 3]) {
         const line = [await create(world)];
         const startMs = named * 10 * IDLE_MS;
@@ -372,7 +375,7 @@ export function describeRecover(test: ContractCase): void {
       }
     });
 
-    test("ends by a token of before, and a repeat of that tells the same", async (world) => {
+    test("logging out with a pre-recovery token revokes the recovered session, idempotently", async (world) => {
       const former = await create(world);
       await world.at(IDLE_MS);
       const heir = await recover(world, former);
@@ -388,7 +391,7 @@ export function describeRecover(test: ContractCase): void {
       });
     });
 
-    test("keeps the records of before for as long as its own, and no longer", async (world) => {
+    test("the records of replaced sessions are kept while the recovered session exists, then deleted", async (world) => {
       const first = await create(world);
       await world.at(IDLE_MS);
       const second = await recover(world, first);
@@ -406,7 +409,7 @@ export function describeRecover(test: ContractCase): void {
       await world.at(4 * IDLE_MS + POLICY.retentionMs - 1);
       await reap(world);
       expect(await world.state(first)).toBe("revoked");
-      // Those of before are looked at again at the deadline that the last one had.
+      // The reaper next checks the replaced sessions at the newest session's former idle deadline.
       await world.at(5 * IDLE_MS);
       await reap(world);
       expect(await Promise.all([first, second, third].map((each) => world.state(each)))).toEqual([
@@ -416,12 +419,13 @@ export function describeRecover(test: ContractCase): void {
       ]);
     });
 
-    test("does not escape a revocation of its device that is under way", async (world) => {
+    test("a session recovered during a multi-batch device revocation is still revoked", async (world) => {
       const device = { id: "phone", ipAddress: "", userAgent: "" };
       const unlimited = { maxSessionsPerSubject: 0 };
       const former = await create(world, { device, policy: unlimited });
       await world.at(IDLE_MS);
-      // A creation lets it wait at the end of the index, behind all of these.
+      // These creations move the recoverable session to the end of the index, beyond the first
+      // batch.
       for (let count = 0; count < 120; count += 1) {
         await create(world, { policy: { maxSessionsPerSubject: 500 } });
       }
@@ -443,12 +447,12 @@ export function describeRecover(test: ContractCase): void {
       expect(await world.outcome(heir)).toBe("revoked");
     });
 
-    test("counts once for its subject, its tenant and a revocation", async (world) => {
+    test("a repeatedly recovered session counts once towards the tenant cap and the revoked count", async (world) => {
       const policy = { maxSessionsPerSubject: 1 };
       let session = await create(world, { policy });
       for (const turn of [1, 2, 3]) {
         await world.at(turn * IDLE_MS);
-        // A tenant of 16 may have one session here.
+        // A tenant cap of 16 allows one session per partition.
         session = await recover(world, session, { tenantSessionsMax: 16 });
       }
 
@@ -462,7 +466,7 @@ export function describeRecover(test: ContractCase): void {
       expect((await world.tryCreate({ tenantSessionsMax: 16 })).kind).toBe("created");
     });
 
-    test("needs a place among its subject's sessions", async (world) => {
+    test("a recovery is subject to the session limit, so it is denied or evicts another session", async (world) => {
       const former = await create(world);
       await world.at(IDLE_MS);
       const later = await create(world, { policy: { maxSessionsPerSubject: 1 } });

@@ -10,7 +10,7 @@ import {
   type World,
 } from "../world.js";
 
-/** Replacing an anonymous session by the one of a login. */
+/** Tests replacing an anonymous session with the session that a login created. */
 export function describeReplace(test: ContractCase): void {
   async function replace(
     world: World,
@@ -25,8 +25,8 @@ export function describeReplace(test: ContractCase): void {
     });
   }
 
-  describe("a replacement", () => {
-    test("ends the session, whose tokens then answer ROTATED", async (world) => {
+  describe("replacing an anonymous session at login", () => {
+    test('replacing a session revokes it, and its token then validates as "rotated"', async (world) => {
       const anonymous = await world.create({ subject: "" });
       const successor = await world.create();
       await world.at(1_000);
@@ -51,7 +51,7 @@ export function describeReplace(test: ContractCase): void {
       expect(await world.outcome(successor)).toBe("valid");
     });
 
-    test("by the same successor again has the same result", async (world) => {
+    test("repeating a replacement with the same successor returns the same result", async (world) => {
       const anonymous = await world.create({ subject: "" });
       const first = await replace(world, anonymous, "successor");
 
@@ -59,7 +59,7 @@ export function describeReplace(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("by another successor is refused, S-06", async (world) => {
+    test("a replaced session cannot be replaced again by a different successor, S-06", async (world) => {
       const anonymous = await world.create({ subject: "" });
       await replace(world, anonymous, "successor");
 
@@ -71,7 +71,7 @@ export function describeReplace(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("by 16 successors at once lets one through", async (world) => {
+    test("only one of 16 concurrent replacements of a session succeeds", async (world) => {
       const anonymous = await world.create({ subject: "" });
 
       const results = await Promise.all(
@@ -82,7 +82,7 @@ export function describeReplace(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("takes a token in grace, but no retired or unknown one", async (world) => {
+    test("a replacement accepts a token in its grace period, but not a retired or unknown token", async (world) => {
       const first = await world.create({ subject: "" });
       const second = await world.rotate(first, "periodic");
       const third = await world.rotate(second, "periodic");
@@ -95,7 +95,7 @@ export function describeReplace(test: ContractCase): void {
       expect(await replace(world, second, "successor")).toMatchObject({ kind: "replaced" });
     });
 
-    test("of a dead session is refused with its end", async (world) => {
+    test("replacing a revoked, expired or unknown session is rejected with the matching outcome", async (world) => {
       const revoked = await world.create({ subject: "" });
       const idle = await world.create({ subject: "", policy: { idleTimeoutMs: 1_000 } });
       await world.revoke(revoked);

@@ -20,7 +20,7 @@ function device(id: string): { id: string; ipAddress: string; userAgent: string 
   return { id, ipAddress: "", userAgent: "" };
 }
 
-/** Ending a subject's sessions on one device, in batches. */
+/** Tests revoking a subject's sessions on one device, which runs in batches. */
 export function describeRevokeDevice(test: ContractCase): void {
   async function batch(
     world: World,
@@ -32,7 +32,7 @@ export function describeRevokeDevice(test: ContractCase): void {
     );
   }
 
-  /** Batches until it is finished, as a caller does. */
+  /** Runs batches until the revocation is finished, as the RPC handler does. */
   async function revokeAll(
     world: World,
     overrides: Partial<RevokeDeviceCommand> = {},
@@ -60,8 +60,8 @@ export function describeRevokeDevice(test: ContractCase): void {
     return new Set(records.map((record) => record?.state ?? "gone"));
   }
 
-  describe("a revocation of a device", () => {
-    test("ends the subject's sessions on it and no others", async (world) => {
+  describe("revoking a device", () => {
+    test("a device revocation revokes only that subject's sessions on that device", async (world) => {
       const lost = await world.create({ device: device("phone") });
       const kept = [
         await world.create({ device: device("laptop") }),
@@ -105,7 +105,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       ]);
     });
 
-    test("has caches ask anew about a session that was forgotten here", async (world) => {
+    test("a device revocation that finds no session still logs a CHANGED event for caches", async (world) => {
       const { finished, progress } = await batch(world, { request: request("device") });
       const login = await world.create();
 
@@ -117,7 +117,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       expect(await world.outcome(login)).toBe("valid");
     });
 
-    test("writes nothing where it asks for sessions and there are none", async (world) => {
+    test("a device revocation with ifAny writes nothing if the device has no sessions", async (world) => {
       const session = await world.create({ device: device("laptop") });
 
       const { finished, progress } = await batch(world, { deviceId: "phone", ifAny: true });
@@ -128,7 +128,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("takes an expired session, which could be recovered otherwise", async (world) => {
+    test("a device revocation also revokes an expired session, so that it cannot be recovered", async (world) => {
       const session = await world.create({
         policy: { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 },
       });
@@ -139,7 +139,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("revoked");
     });
 
-    test("walks more than one batch and ends each session once", async (world) => {
+    test("a device revocation that spans several batches revokes each session exactly once", async (world) => {
       const phones = await createMany(world, 130, "phone");
       const laptops = await createMany(world, 120, "laptop");
 
@@ -163,7 +163,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       [100, "laptop", true],
       [101, "laptop", false],
     ] as const) {
-      const title = `of ${count} sessions on the ${on} is ${finished ? "" : "not "}done in one batch`;
+      const title = `revoking the phone ${finished ? "takes one batch" : "takes several batches"} if the subject has ${count} sessions on the ${on}`;
       test(title, async (world) => {
         await createMany(world, count, on);
 
@@ -171,7 +171,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       });
     }
 
-    test("spares what was created after its first batch", async (world) => {
+    test("a device revocation does not revoke sessions created after its first batch", async (world) => {
       const before = await createMany(world, 150, "phone");
       const first = await batch(world, { deviceId: "phone" });
       const sameInstant = await world.create({
@@ -188,10 +188,10 @@ export function describeRevokeDevice(test: ContractCase): void {
     });
 
     for (const [age, ageMs] of [
-      ["of this very millisecond", 0],
-      ["of before", 1_000],
+      ["in the same millisecond", 0],
+      ["a second earlier", 1_000],
     ] as const) {
-      const title = `ends a session ${age} that another revocation spared and re-stamped meanwhile`;
+      const title = `a running device revocation still revokes a session created ${age} that a subject revocation exempts between batches`;
       test(title, async (world) => {
         const phones = await createMany(world, 150, "phone");
         await world.at(ageMs);
@@ -206,7 +206,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       });
     }
 
-    test("spares a later login where its first batch found nothing", async (world) => {
+    test("a device revocation does not revoke a later login, even if its first batch matched nothing", async (world) => {
       await createMany(world, 101, "laptop");
       const first = await batch(world, { deviceId: "phone" });
       await world.at(1_000);
@@ -218,7 +218,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       expect(await statesOf(world, later)).toEqual(new Set(["active"]));
     });
 
-    test("repeated goes on from where the first attempt got to", async (world) => {
+    test("a retried device revocation continues where the previous attempt stopped", async (world) => {
       await createMany(world, 25, "phone");
       const attempt = { deviceId: "phone", request: request("device"), eventId: "theft" };
       const first = await batch(world, attempt);
@@ -241,7 +241,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       expect(new Set(eventIds).size).toBe(26);
     });
 
-    test("repeated with other arguments is refused", async (world) => {
+    test("a device revocation that reuses a request id with different arguments is rejected", async (world) => {
       await world.create();
       await batch(world, { request: request("device") });
 
@@ -252,7 +252,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       ).toEqual({ kind: "request-id-reused" });
     });
 
-    test("leaves a session revoked before as it was", async (world) => {
+    test("a device revocation keeps the original reason of sessions that were already revoked", async (world) => {
       const revoked = await world.create();
       await world.revoke(revoked, { cause: cause("user-logout") });
       const cut = await world.create();

@@ -2,7 +2,7 @@ import { describe, expect } from "vitest";
 
 import { cause, type ContractCase, mustBe, PARTITION, request, START_MS } from "../world.js";
 
-/** Ending many sessions by a cutoff. */
+/** Tests cutoffs, which revoke a whole group of sessions with one event. */
 export function describeRevokeScope(test: ContractCase): void {
   describeSubject(test);
   describeExcept(test);
@@ -11,8 +11,8 @@ export function describeRevokeScope(test: ContractCase): void {
 }
 
 function describeSubject(test: ContractCase): void {
-  describe("a revocation of a subject", () => {
-    test("ends every session of theirs and no other, S-09", async (world) => {
+  describe("revoking a subject", () => {
+    test("revoking a subject revokes all of that subject's sessions and no others, S-09", async (world) => {
       const theirs = [await world.create(), await world.create()];
       const others = [
         await world.create({ subject: "bob" }),
@@ -38,7 +38,7 @@ function describeSubject(test: ContractCase): void {
       }
     });
 
-    test("is one event that is its own cutoff", async (world) => {
+    test("revoking a subject logs one event whose cutoff is the event's own revision", async (world) => {
       await world.create();
       await world.create();
 
@@ -58,7 +58,7 @@ function describeSubject(test: ContractCase): void {
       ]);
     });
 
-    test("lets a login in the same millisecond live, F-10", async (world) => {
+    test("a login in the same millisecond just after a subject revocation stays valid, F-10", async (world) => {
       const before = await world.create();
       const { revision } = mustBe(await world.revokeSubject(), "revoked");
 
@@ -69,7 +69,7 @@ function describeSubject(test: ContractCase): void {
       expect(await world.outcome(after)).toBe("valid");
     });
 
-    test("ends what was created after an earlier one", async (world) => {
+    test("a second subject revocation revokes sessions created since the first", async (world) => {
       await world.create();
       await world.revokeSubject();
       const between = await world.create();
@@ -78,7 +78,7 @@ function describeSubject(test: ContractCase): void {
       expect(await world.outcome(between)).toBe("revoked");
     });
 
-    test("without sessions is an event, and no cutoff for the next login", async (world) => {
+    test("revoking a subject without sessions logs an event and does not affect the next login", async (world) => {
       const revoked = mustBe(await world.revokeSubject(), "revoked");
 
       const events = await world.events();
@@ -87,7 +87,7 @@ function describeSubject(test: ContractCase): void {
       expect(await world.outcome(await world.create())).toBe("valid");
     });
 
-    test("without sessions, repeated after a login, spares it", async (world) => {
+    test("retrying the revocation of a subject that had no sessions does not revoke a later login", async (world) => {
       const first = await world.revokeSubject({ request: request("all") });
       const login = await world.create();
 
@@ -95,7 +95,7 @@ function describeSubject(test: ContractCase): void {
       expect(await world.outcome(login)).toBe("valid");
     });
 
-    test("writes nothing where it asks for sessions and there are none", async (world) => {
+    test("a subject revocation with ifAny writes nothing if the subject has no sessions", async (world) => {
       const scope = { kind: "subject", tenantId: "acme", subject: "alice" } as const;
       const ifAny = { ...scope, exceptSessionId: undefined, ifAny: true };
 
@@ -108,7 +108,7 @@ function describeSubject(test: ContractCase): void {
       expect(await world.outcome(login)).toBe("revoked");
     });
 
-    test("outlasts the single revocation of one of their sessions", async (world) => {
+    test("a subject revocation stays in force after some of the sessions are also revoked individually", async (world) => {
       const [first, second] = [await world.create(), await world.create()];
       await world.revokeSubject();
       await world.revoke(first);
@@ -119,7 +119,7 @@ function describeSubject(test: ContractCase): void {
       expect(await world.outcome(second)).toBe("revoked");
     });
 
-    test("repeated is handed its result and ends no login since", async (world) => {
+    test("a retried subject revocation returns the first result and does not revoke a later login", async (world) => {
       const before = await world.create();
       const first = await world.revokeSubject({ request: request("all") });
       const login = await world.create();
@@ -130,7 +130,7 @@ function describeSubject(test: ContractCase): void {
       expect(await world.outcome(login)).toBe("valid");
     });
 
-    test("repeated with other arguments is refused", async (world) => {
+    test("a subject revocation that reuses a request id with different arguments is rejected", async (world) => {
       await world.create();
       await world.revokeSubject({ request: request("all") });
 
@@ -140,7 +140,7 @@ function describeSubject(test: ContractCase): void {
     });
 
     test(
-      "returns the largest staleness bound that was granted",
+      "a subject revocation returns the largest staleness bound granted to caches",
       async (world) => {
         expect(await world.revokeSubject()).toMatchObject({ leaseMaxMs: 7_000 });
       },
@@ -150,8 +150,8 @@ function describeSubject(test: ContractCase): void {
 }
 
 function describeExcept(test: ContractCase): void {
-  describe("a spared session", () => {
-    test("is re-stamped in the same step and lives", async (world) => {
+  describe("exempting one session from a subject revocation", () => {
+    test("an exempt session stays valid and is reissued at the revocation's revision", async (world) => {
       const [spared, other] = [await world.create(), await world.create()];
 
       const revoked = mustBe(
@@ -169,7 +169,7 @@ function describeExcept(test: ContractCase): void {
       ]);
     });
 
-    test("is ended by the next cutoff that does not spare it", async (world) => {
+    test("an exempt session is revoked by the next subject revocation that does not exempt it", async (world) => {
       const spared = await world.create();
       await world.revokeSubject({ exceptSessionId: spared.sessionId });
       await world.revokeSubject();
@@ -177,7 +177,7 @@ function describeExcept(test: ContractCase): void {
       expect(await world.outcome(spared)).toBe("revoked");
     });
 
-    test("that is not live refuses the whole revocation", async (world) => {
+    test("a subject revocation is rejected entirely if the exempt session is revoked or unknown", async (world) => {
       const live = await world.create();
       const dead = await world.create();
       await world.revoke(dead);
@@ -191,7 +191,7 @@ function describeExcept(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("of someone else refuses the whole revocation", async (world) => {
+    test("a subject revocation is rejected entirely if the exempt session belongs to someone else", async (world) => {
       const theirs = await world.create();
       const strangers = [
         await world.create({ subject: "bob" }),
@@ -211,8 +211,8 @@ function describeExcept(test: ContractCase): void {
 }
 
 function describeTenant(test: ContractCase): void {
-  describe("a revocation of a tenant", () => {
-    test("ends its sessions, anonymous ones too, and no other tenant's", async (world) => {
+  describe("revoking a tenant", () => {
+    test("revoking a tenant revokes its sessions, including anonymous ones, and no other tenant's", async (world) => {
       const theirs = [await world.create(), await world.create({ subject: "" })];
       const other = await world.create({ tenantId: "umbrella" });
 
@@ -236,7 +236,7 @@ function describeTenant(test: ContractCase): void {
       ]);
     });
 
-    test("tells the number of its sessions, and again to a repeat", async (world) => {
+    test("a tenant revocation returns the number of sessions revoked, and a retry returns the same number", async (world) => {
       for (const subject of ["alice", "bob", ""]) await world.create({ subject });
       await world.create({ tenantId: "umbrella" });
       const tenant = { kind: "tenant", tenantId: "acme", createdBeforeMs: undefined } as const;
@@ -255,14 +255,14 @@ function describeTenant(test: ContractCase): void {
       expect(await world.revokeScope(expected)).toMatchObject({ countEstimate: 7 });
     });
 
-    test("holds for a subject that has no cutoff of its own", async (world) => {
+    test("a tenant revocation applies to a subject that was never revoked itself", async (world) => {
       const session = await world.create({ subject: "bob" });
       await world.revokeTenant();
 
       expect(await world.outcome(session)).toBe("revoked");
     });
 
-    test("for one client ends that client's sessions alone", async (world) => {
+    test("a tenant revocation with a client id revokes only that client's sessions in that tenant", async (world) => {
       const web = await world.create({ clientId: "web" });
       const tv = await world.create({ clientId: "tv" });
       const elsewhere = await world.create({ clientId: "tv", tenantId: "umbrella" });
@@ -277,7 +277,7 @@ function describeTenant(test: ContractCase): void {
       ]);
     });
 
-    test("has room for a thousand clients and refuses one more", async (world) => {
+    test("a tenant can have revocations for 1,000 client ids, and a 1,001st client id is rejected", async (world) => {
       for (let first = 0; first < 1_000; first += 100) {
         await Promise.all(
           Array.from({ length: 100 }, (_, index) =>
@@ -299,8 +299,8 @@ function describeTenant(test: ContractCase): void {
     });
   });
 
-  describe("a revocation of everything", () => {
-    test("ends every session of every tenant, and none after it", async (world) => {
+  describe("revoking all sessions", () => {
+    test("revoking all sessions affects every tenant, but not sessions created afterwards", async (world) => {
       const sessions = [
         await world.create(),
         await world.create({ tenantId: "umbrella", subject: "" }),
@@ -320,8 +320,8 @@ function describeTenant(test: ContractCase): void {
 }
 
 function describeCreatedBefore(test: ContractCase): void {
-  describe("a revocation of what was created before an instant", () => {
-    test("ends what is older and spares the instant itself", async (world) => {
+  describe("revoking a tenant's sessions by creation time", () => {
+    test("a createdBefore revocation revokes older sessions but not one created exactly at that time", async (world) => {
       const sessions = [];
       for (const offsetMs of [999, 1_000, 1_001]) {
         await world.at(offsetMs);
@@ -334,7 +334,7 @@ function describeCreatedBefore(test: ContractCase): void {
       expect(outcomes).toEqual(["revoked", "valid", "valid"]);
     });
 
-    test("is no cutoff by revision", async (world) => {
+    test("a createdBefore revocation logs its time bound and no cutoff revision", async (world) => {
       await world.create();
       await world.at(2_000);
 
@@ -352,7 +352,7 @@ function describeCreatedBefore(test: ContractCase): void {
       ]);
     });
 
-    test("does not reach into the future", async (world) => {
+    test("a createdBefore time in the future is clamped to the present", async (world) => {
       const before = await world.create();
       await world.at(1_000);
       await world.revokeTenant({ createdBeforeMs: START_MS + 3_600_000 });
@@ -367,7 +367,7 @@ function describeCreatedBefore(test: ContractCase): void {
       ]);
     });
 
-    test("is not weakened by a later one with an earlier instant", async (world) => {
+    test("a later revocation with an earlier createdBefore time does not revive sessions", async (world) => {
       const session = await world.create();
       await world.at(2_000);
       const first = mustBe(
@@ -383,7 +383,7 @@ function describeCreatedBefore(test: ContractCase): void {
       });
     });
 
-    test("for one client spares the others", async (world) => {
+    test("a createdBefore revocation with a client id leaves other clients' sessions valid", async (world) => {
       const web = await world.create({ clientId: "web" });
       const tv = await world.create({ clientId: "tv" });
       await world.at(1_000);
@@ -394,7 +394,7 @@ function describeCreatedBefore(test: ContractCase): void {
       expect(await world.outcome(tv)).toBe("revoked");
     });
 
-    test("ends a session that was spared by a cutoff", async (world) => {
+    test("a createdBefore revocation also revokes a session that a subject revocation exempted", async (world) => {
       const spared = await world.create();
       await world.revokeSubject({ exceptSessionId: spared.sessionId });
       await world.at(1_000);

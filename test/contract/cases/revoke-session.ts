@@ -11,7 +11,7 @@ import {
   START_MS,
 } from "../world.js";
 
-// Typed as records, so that a new one without its place here does not compile.
+// The record types make compilation fail if a new reason or initiator is missing here.
 const REASONS = Object.keys({
   unspecified: true,
   "user-logout": true,
@@ -32,10 +32,10 @@ const ENTITIES = Object.keys({
   system: true,
 } satisfies Record<InitiatingEntity, true>) as InitiatingEntity[];
 
-/** Ending one session. */
+/** Tests revoking a single session. */
 export function describeRevoke(test: ContractCase): void {
-  describe("a revocation", () => {
-    test("ends the session for every validation that starts afterwards, R1", async (world) => {
+  describe("revoking one session", () => {
+    test('every validation that starts after a revocation returns "revoked", R1', async (world) => {
       const session = await world.create();
       await world.at(1_000);
 
@@ -71,7 +71,7 @@ export function describeRevoke(test: ContractCase): void {
       ]);
     });
 
-    test("is told for the reason and by the initiator that it was given", async (world) => {
+    test("every revocation reason and initiator is preserved in validations, reads and log events", async (world) => {
       for (const [index, reason] of REASONS.entries()) {
         const initiatingEntity = ENTITIES[index % ENTITIES.length] ?? "unspecified";
         const session = await world.create({ subject: "", policy: { maxSessionsPerSubject: 0 } });
@@ -86,7 +86,7 @@ export function describeRevoke(test: ContractCase): void {
     });
 
     test(
-      "returns the largest staleness bound that was granted",
+      "a session revocation returns the largest staleness bound granted to caches",
       async (world) => {
         const session = await world.create();
 
@@ -96,7 +96,7 @@ export function describeRevoke(test: ContractCase): void {
       { maxStalenessMs: 7_000 },
     );
 
-    test("takes the current token, one in grace and a retired one", async (world) => {
+    test("a session can be revoked with its current token, a grace-period token or a retired token", async (world) => {
       for (const presented of ["current", "grace", "retired"] as const) {
         const retired = await world.create({ subject: "" });
         const grace = await world.rotate(retired, "periodic");
@@ -110,7 +110,7 @@ export function describeRevoke(test: ContractCase): void {
       }
     });
 
-    test("with an unknown secret is not found and changes nothing", async (world) => {
+    test('revoking with an unknown token returns "not-found" and changes nothing', async (world) => {
       const session = await world.create();
 
       expect(
@@ -122,12 +122,12 @@ export function describeRevoke(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("of an unknown session finds no record", async (world) => {
+    test('revoking an unknown session id returns "no-record" and logs no event', async (world) => {
       expect(await world.revoke(world.createCommand())).toEqual({ kind: "no-record" });
       expect(await world.events()).toEqual([]);
     });
 
-    test("has caches ask anew about a session without a record, R1", async (world) => {
+    test("revoking an unknown session id with tellsCaches logs a CHANGED event for caches, R1", async (world) => {
       const { sessionId } = world.createCommand();
 
       const { revision } = mustBe(await world.revoke({ sessionId }, { tellsCaches: true }), "told");
@@ -137,7 +137,7 @@ export function describeRevoke(test: ContractCase): void {
       ]);
     });
 
-    test("tells of another tenant's session as of none, and only its own tenants, S-28", async (world) => {
+    test("revoking another tenant's session or an unknown id logs events only for the caller's tenants, S-28", async (world) => {
       const foreign = await world.create();
       const precondition = { tenantIds: ["globex", "initech"] };
 
@@ -150,7 +150,7 @@ export function describeRevoke(test: ContractCase): void {
       expect(await world.outcome(foreign)).toBe("valid");
     });
 
-    test("takes an expired session, which could be recovered otherwise", async (world) => {
+    test("an expired session can still be revoked", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 1_000 } });
       await world.at(1_000);
 
@@ -161,7 +161,7 @@ export function describeRevoke(test: ContractCase): void {
       });
     });
 
-    test("of a revoked session names the event that ended it", async (world) => {
+    test("revoking a session twice returns the first revocation's revision and keeps its reason", async (world) => {
       const session = await world.create();
       const first = mustBe(await world.revoke(session), "revoked");
 
@@ -172,7 +172,7 @@ export function describeRevoke(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("of a session under a cutoff names the cutoff's event", async (world) => {
+    test("revoking a session already revoked with its subject returns that revocation's revision", async (world) => {
       const session = await world.create();
       const cutoff = mustBe(await world.revokeSubject(), "revoked");
 
@@ -183,7 +183,7 @@ export function describeRevoke(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("of a session under several cutoffs names the first", async (world) => {
+    test("a session covered by several group revocations reports the earliest one", async (world) => {
       const session = await world.create();
       const first = mustBe(
         await world.revokeScope(
@@ -199,7 +199,7 @@ export function describeRevoke(test: ContractCase): void {
       expect((await world.validate(session)).end?.reason).toBe("security-policy");
     });
 
-    test("by 16 callers at once is one event", async (world) => {
+    test("16 concurrent revocations of one session log a single event", async (world) => {
       const session = await world.create();
 
       const results = await Promise.all(Array.from({ length: 16 }, () => world.revoke(session)));
@@ -208,7 +208,7 @@ export function describeRevoke(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("repeated is handed its result", async (world) => {
+    test("a retried revocation returns the first result and logs no second event", async (world) => {
       const session = await world.create();
       const first = await world.revoke(session, { request: request("revoke") });
 
@@ -216,7 +216,7 @@ export function describeRevoke(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("repeated with other arguments is refused", async (world) => {
+    test("a revocation that reuses a request id with different arguments is rejected", async (world) => {
       const session = await world.create();
       await world.revoke(session, { request: request("revoke") });
 
@@ -225,7 +225,7 @@ export function describeRevoke(test: ContractCase): void {
       });
     });
 
-    test("without effect leaves its request free", async (world) => {
+    test("a revocation that changed nothing does not consume its request id", async (world) => {
       const session = await world.create();
       await world.revoke(session, {
         presentedDigest: freshDigest(),
@@ -239,7 +239,7 @@ export function describeRevoke(test: ContractCase): void {
   });
 
   describe("a revoked session", () => {
-    test("explains itself until its retention is over and is then gone", async (world) => {
+    test('a revoked session validates as "revoked" until its retention ends, and then as "not-found"', async (world) => {
       const session = await world.create({ policy: { retentionMs: 10_000 } });
       await world.at(1_000);
       await world.revoke(session);
@@ -254,7 +254,7 @@ export function describeRevoke(test: ContractCase): void {
       expect(await world.store.sessions.read(session.sessionId)).toBeUndefined();
     });
 
-    test("stays revoked whatever is done to it, S-08", async (world) => {
+    test("a revoked session stays revoked after touches, updates, rotations and a retried creation, S-08", async (world) => {
       const session = await world.create({ request: request("create") });
       await world.revoke(session);
 
@@ -272,7 +272,7 @@ export function describeRevoke(test: ContractCase): void {
       expect((await world.store.sessions.read(session.sessionId))?.version).toBe(1);
     });
 
-    test("stays revoked against uses, updates and rotations at the same time, S-08", async (world) => {
+    test("a revocation wins against concurrent touches, updates and rotations, S-08", async (world) => {
       for (let round = 0; round < 20; round += 1) {
         const session = await world.create({ subject: "" });
         const others = Array.from({ length: 5 }, () => [

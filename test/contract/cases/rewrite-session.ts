@@ -3,15 +3,15 @@ import { describe, expect } from "vitest";
 import { type ContractCase, START_MS } from "../world.js";
 
 const BYTES = {
-  // They begin as encrypted ones do.
+  // The first two bytes are the prefix of encrypted session data.
   facts: Buffer.from([0xc2, 0x3e, 0, 255]),
   history: [{ version: 1, updatedAtMs: START_MS, facts: Buffer.from([0, 10, 255]) }],
 };
 
-/** Rewrites of the bytes of a record. */
+/** Tests rewriting a session's stored bytes, which re-encryption uses. */
 export function describeRewrite(test: ContractCase): void {
-  describe("a rewrite", () => {
-    test("replaces facts and history of an ended session too, and nothing else", async (world) => {
+  describe("rewriting stored session data", () => {
+    test("a rewrite replaces only the session data and its history, even for a revoked session", async (world) => {
       const { sessions } = world.store;
       const session = await world.create();
       const { sessionId } = session;
@@ -29,7 +29,7 @@ export function describeRewrite(test: ContractCase): void {
       expect(await world.events()).toEqual(events);
     });
 
-    test("undoes no update and makes no record", async (world) => {
+    test("a rewrite neither overwrites a newer version nor creates a missing session", async (world) => {
       const { sessions } = world.store;
       const session = await world.create();
       await world.update(session);

@@ -18,7 +18,7 @@ const FIXATION_DEFENCE: readonly RotationTrigger[] = [
   "credential-change",
 ];
 
-/** Rotation, P-74 to P-78. */
+/** Tests token rotation (P-74 to P-78). */
 export function describeRotate(test: ContractCase): void {
   describePeriodic(test);
   describeFixationDefence(test);
@@ -29,7 +29,7 @@ export function describeRotate(test: ContractCase): void {
 
 function describePeriodic(test: ContractCase): void {
   describe("a PERIODIC rotation", () => {
-    test("installs the successor and keeps the presented token for the grace", async (world) => {
+    test("a PERIODIC rotation issues a new token and keeps the old one valid for the grace period", async (world) => {
       const session = await world.create({ policy: { rotationGraceMs: 30_000 } });
       await world.at(1_000);
 
@@ -61,7 +61,7 @@ function describePeriodic(test: ContractCase): void {
       [0, "rotated", undefined],
       [1, "rotated", undefined],
     ] as const) {
-      test(`lets the old token answer ${outcome} ${offsetMs} ms from the grace's end`, async (world) => {
+      test(`the old token validates as "${outcome}" at ${offsetMs} ms from the end of its grace period`, async (world) => {
         const session = await world.create({ policy: { rotationGraceMs: 30_000 } });
         const next = await world.rotate(session, "periodic");
 
@@ -74,7 +74,7 @@ function describePeriodic(test: ContractCase): void {
       });
     }
 
-    test("with a grace of zero ends the old token at once", async (world) => {
+    test("a PERIODIC rotation with a grace period of 0 invalidates the old token immediately", async (world) => {
       const session = await world.create({ policy: { rotationGraceMs: 0 } });
 
       const next = await world.rotate(session, "periodic");
@@ -83,7 +83,7 @@ function describePeriodic(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("rotated");
     });
 
-    test("with the token in grace is handed the same successor", async (world) => {
+    test("a PERIODIC rotation with a token in its grace period returns the same new token again", async (world) => {
       const session = await world.create();
       const first = await world.rotate(session, "periodic");
       await world.at(10_000);
@@ -99,7 +99,7 @@ function describePeriodic(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("by 64 callers at once installs one successor, S-06", async (world) => {
+    test("64 concurrent PERIODIC rotations all return the same new token, S-06", async (world) => {
       const session = await world.create();
 
       const results = await Promise.all(
@@ -111,7 +111,7 @@ function describePeriodic(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("with the successor ends the grace of the token before", async (world) => {
+    test("a second PERIODIC rotation ends the grace period of the first token", async (world) => {
       const first = await world.create();
       const second = await world.rotate(first, "periodic");
       await world.at(1_000);
@@ -130,7 +130,7 @@ function describePeriodic(test: ContractCase): void {
       });
     });
 
-    test("keeps id, version, creation and absolute deadline", async (world) => {
+    test("a PERIODIC rotation keeps the session's id, version, creation time and absolute deadline", async (world) => {
       const session = await world.create();
       await world.at(60_000);
 
@@ -150,9 +150,9 @@ function describePeriodic(test: ContractCase): void {
 }
 
 function describeFixationDefence(test: ContractCase): void {
-  describe("a rotation that is fixation defence", () => {
+  describe("a non-periodic rotation, which prevents session fixation", () => {
     for (const trigger of FIXATION_DEFENCE) {
-      test(`for ${trigger} ends the presented token at once, S-06`, async (world) => {
+      test(`a ${trigger} rotation invalidates the presented token immediately, S-06`, async (world) => {
         const session = await world.create();
 
         const next = await world.rotate(session, trigger);
@@ -163,7 +163,7 @@ function describeFixationDefence(test: ContractCase): void {
         expect(await world.events()).toMatchObject([{ kind: "changed", trigger }]);
       });
 
-      test(`for ${trigger} with the token in grace is one of its own`, async (world) => {
+      test(`a ${trigger} rotation with a grace-period token issues a new token, not the periodic one`, async (world) => {
         const session = await world.create();
         const tab = await world.rotate(session, "periodic");
 
@@ -176,7 +176,7 @@ function describeFixationDefence(test: ContractCase): void {
       });
     }
 
-    test("ends a PERIODIC successor that someone else took", async (world) => {
+    test("a login rotation invalidates a token that another party obtained by PERIODIC rotation", async (world) => {
       const session = await world.create();
       const taken = await world.rotate(session, "periodic");
 
@@ -189,7 +189,7 @@ function describeFixationDefence(test: ContractCase): void {
       });
     });
 
-    test("is never handed what a PERIODIC rotation is handed", async (world) => {
+    test("a PERIODIC rotation with the pre-login token cannot obtain the post-login token", async (world) => {
       const session = await world.create();
       const next = await world.rotate(session, "login");
 
@@ -201,7 +201,7 @@ function describeFixationDefence(test: ContractCase): void {
       expect(await world.outcome(next)).toBe("valid");
     });
 
-    test("by two callers at once logs nobody out", async (world) => {
+    test("of two concurrent login rotations, one is rejected and the other's token stays valid", async (world) => {
       const session = await world.create();
 
       const results = await Promise.all([
@@ -216,7 +216,7 @@ function describeFixationDefence(test: ContractCase): void {
       expect(await world.outcome({ ...session, tokenDigest: successorDigest })).toBe("valid");
     });
 
-    test("raises facts and version in the same step", async (world) => {
+    test("a reauthentication rotation also updates the session's data, version and assurance level", async (world) => {
       const session = await world.create();
       const raised = {
         facts: Buffer.from("raised"),
@@ -235,7 +235,7 @@ function describeFixationDefence(test: ContractCase): void {
       ).toMatchObject({ outcome: "valid", authenticatedAtMs: START_MS });
     });
 
-    test("that states no authentication keeps the age of the last one", async (world) => {
+    test("a rotation without an authentication time keeps the previous authentication time", async (world) => {
       const session = await world.create({
         checked: { aal: 1, amr: [], authenticationAgeMs: 5_000 },
       });
@@ -248,7 +248,7 @@ function describeFixationDefence(test: ContractCase): void {
       expect(await world.validate(next)).toMatchObject({ authenticatedAtMs: START_MS - 5_000 });
     });
 
-    test("at another version is a conflict and changes nothing", async (world) => {
+    test("a rotation that expects an outdated version returns a conflict and changes nothing", async (world) => {
       const session = await world.create();
       await world.update(session);
       const raised = {
@@ -265,7 +265,7 @@ function describeFixationDefence(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("keeps the absolute deadline", async (world) => {
+    test("a login rotation does not extend the absolute deadline", async (world) => {
       const session = await world.create({
         policy: { absoluteTimeoutMs: 60_000, idleTimeoutMs: 0 },
       });
@@ -280,13 +280,13 @@ function describeFixationDefence(test: ContractCase): void {
 }
 
 function describeReuse(test: ContractCase): void {
-  describe("a retired token", () => {
+  describe("a retired token (rotated and past any grace period)", () => {
     for (const [offsetMs, outcome] of [
       [-1, "rotated"],
       [0, "revoked"],
       [1, "revoked"],
     ] as const) {
-      test(`presented ${offsetMs} ms from 30 s after its end is ${outcome}`, async (world) => {
+      test(`rotating with a token ${30_000 + offsetMs} ms after it was retired returns "${outcome}"`, async (world) => {
         const session = await world.create();
         await world.at(1_000);
         const next = await world.rotate(session, "login");
@@ -298,7 +298,7 @@ function describeReuse(test: ContractCase): void {
       });
     }
 
-    test("counts from the end of its grace", async (world) => {
+    test("the 30 s tolerance for reusing a token starts at the end of its grace period", async (world) => {
       const session = await world.create({ policy: { rotationGraceMs: 10_000 } });
       await world.rotate(session, "periodic");
 
@@ -308,7 +308,7 @@ function describeReuse(test: ContractCase): void {
       expect(await world.tryRotate(session, "periodic")).toMatchObject({ outcome: "revoked" });
     });
 
-    test("that is reused revokes the session with one event", async (world) => {
+    test('reusing a retired token for rotation revokes the session with one "token-reuse" event', async (world) => {
       const session = await world.create();
       const next = await world.rotate(session, "login");
       await world.at(30_000);
@@ -337,7 +337,7 @@ function describeReuse(test: ContractCase): void {
       expect(await world.events()).toHaveLength(2);
     });
 
-    test("that is validated, however late, changes nothing", async (world) => {
+    test('validating a retired token returns "rotated" and does not revoke the session', async (world) => {
       const session = await world.create();
       const next = await world.rotate(session, "login");
       await world.at(60_000);
@@ -352,7 +352,7 @@ function describeReuse(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("is remembered for four rotations and then unknown", async (world) => {
+    test('the last four retired tokens validate as "rotated", and an older one as "not-found"', async (world) => {
       const tickets: Ticket[] = [await world.create()];
       for (let count = 0; count < 5; count += 1) {
         tickets.push(await world.rotate(tickets.at(-1) ?? expect.fail("no ticket"), "login"));
@@ -366,7 +366,7 @@ function describeReuse(test: ContractCase): void {
       expect(outcomes).toEqual(["not-found", "rotated", "rotated", "rotated", "rotated", "valid"]);
     });
 
-    test("that is forgotten can hurt nobody", async (world) => {
+    test("rotating with a token older than the last four retired ones does not revoke the session", async (world) => {
       const tickets: Ticket[] = [await world.create()];
       for (let count = 0; count < 5; count += 1) {
         tickets.push(await world.rotate(tickets.at(-1) ?? expect.fail("no ticket"), "login"));
@@ -383,8 +383,8 @@ function describeReuse(test: ContractCase): void {
 }
 
 function describeRotationRefusals(test: ContractCase): void {
-  describe("a rotation", () => {
-    test("ends the recovery token with the session token it came beside", async (world) => {
+  describe("any token rotation", () => {
+    test("a rotation replaces the recovery token, or removes it if no new one is given", async (world) => {
       const first = await world.create({ recoveryDigest: freshDigest() });
       const recoveryDigest = freshDigest();
       const second = await world.rotate(first, "login", { recoveryDigest });
@@ -395,7 +395,7 @@ function describeRotationRefusals(test: ContractCase): void {
       expect(await world.recoveryDigest(third)).toBeUndefined();
     });
 
-    test("with an unknown secret is not found and changes nothing, S-02", async (world) => {
+    test('a rotation with an unknown token returns "not-found" and changes nothing, S-02', async (world) => {
       const session = await world.create();
 
       for (const trigger of ["periodic", "login"] as const) {
@@ -410,14 +410,14 @@ function describeRotationRefusals(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("of an unknown session is not found", async (world) => {
+    test('rotating an unknown session returns "not-found"', async (world) => {
       expect(await world.tryRotate(world.createCommand(), "login")).toMatchObject({
         kind: "refused",
         outcome: "not-found",
       });
     });
 
-    test("of a session that has ended is refused with its end", async (world) => {
+    test("rotating a revoked or expired session is rejected with the matching outcome", async (world) => {
       const revoked = await world.create();
       const idle = await world.create({ policy: { idleTimeoutMs: 1_000 } });
       const absolute = await world.create({
@@ -441,7 +441,7 @@ function describeRotationRefusals(test: ContractCase): void {
       });
     });
 
-    test("of a session under a cutoff is refused with the cutoff's reason", async (world) => {
+    test("rotating a session that was revoked with its subject is rejected with that reason", async (world) => {
       const session = await world.create();
       await world.revokeSubject();
 
@@ -453,7 +453,7 @@ function describeRotationRefusals(test: ContractCase): void {
       });
     });
 
-    test("does not lift a session over a cutoff", async (world) => {
+    test("a rotated session is still revoked by a later subject revocation", async (world) => {
       const session = await world.create();
       const next = await world.rotate(session, "login");
       await world.revokeSubject();
@@ -464,7 +464,7 @@ function describeRotationRefusals(test: ContractCase): void {
 }
 
 function describeRotationRepeats(test: ContractCase): void {
-  describe("a repeated rotation", () => {
+  describe("retrying a rotation with the same request id", () => {
     async function rotateTwice(
       world: World,
       trigger: RotationTrigger,
@@ -474,7 +474,7 @@ function describeRotationRepeats(test: ContractCase): void {
     }
 
     for (const trigger of ["periodic", ...FIXATION_DEFENCE] as const) {
-      test(`for ${trigger} is handed the same successor`, async (world) => {
+      test(`a retried ${trigger} rotation returns the same new token`, async (world) => {
         const [session, first] = await rotateTwice(world, trigger);
 
         const again = await world.rotate(session, trigger, { request: request("rotate") });
@@ -490,7 +490,7 @@ function describeRotationRepeats(test: ContractCase): void {
       });
     }
 
-    test("long after the first is still no reuse", async (world) => {
+    test("a rotation retried after 60 s is not treated as token reuse", async (world) => {
       const [session, first] = await rotateTwice(world, "login");
       await world.at(60_000);
 
@@ -500,7 +500,7 @@ function describeRotationRepeats(test: ContractCase): void {
       expect(await world.outcome(first)).toBe("valid");
     });
 
-    test("with a request of its own never gets a LOGIN's successor", async (world) => {
+    test("a login rotation repeated with a different request id does not obtain the new token", async (world) => {
       const [session, first] = await rotateTwice(world, "login");
 
       const other = await world.tryRotate(session, "login", { request: request("another") });
@@ -509,7 +509,7 @@ function describeRotationRepeats(test: ContractCase): void {
       expect(await world.outcome(first)).toBe("valid");
     });
 
-    test("with other arguments is refused", async (world) => {
+    test("a rotation that reuses a request id with different arguments is rejected", async (world) => {
       const [session, first] = await rotateTwice(world, "login");
 
       expect(
@@ -518,7 +518,7 @@ function describeRotationRepeats(test: ContractCase): void {
       expect(await world.outcome(first)).toBe("valid");
     });
 
-    test("whose successor was rotated away is superseded", async (world) => {
+    test('a retried rotation returns "superseded" if its new token has since been retired', async (world) => {
       const [session, first] = await rotateTwice(world, "login");
       await world.rotate(first, "login");
 
@@ -528,7 +528,7 @@ function describeRotationRepeats(test: ContractCase): void {
       });
     });
 
-    test("whose successor is in grace is handed it", async (world) => {
+    test("a retried rotation still returns its new token while that token is in its grace period", async (world) => {
       const [session, first] = await rotateTwice(world, "login");
       await world.rotate(first, "periodic");
 
@@ -537,7 +537,7 @@ function describeRotationRepeats(test: ContractCase): void {
       expect(again.successorDigest).toBe(first.successorDigest);
     });
 
-    test("of a session that has ended since is superseded", async (world) => {
+    test('a retried rotation returns "superseded" if the session has since been revoked', async (world) => {
       const [session] = await rotateTwice(world, "login");
       await world.revoke(session);
 

@@ -9,14 +9,14 @@ import { type ContractCase, PARTITION, START_MS, type World } from "../world.js"
 
 const MINUTE_MS = 60_000;
 
-/** The incident mode of a partition, as every pull tells it. */
+/** Tests a partition's incident mode, which every read of the log returns. */
 export function describeIncident(test: ContractCase): void {
   describe("the incident mode", () => {
-    test("is none on a fresh store", async (world) => {
+    test("a new store has no incident mode", async (world) => {
       expect(await pulled(world)).toBeUndefined();
     });
 
-    test("comes with every pull, with the time that is left", async (world) => {
+    test("a read of the log returns the incident mode and its remaining time", async (world) => {
       const result = await set(world, { maxStalenessMs: 1_000, stopCreating: true });
       await world.at(20_000);
 
@@ -33,7 +33,7 @@ export function describeIncident(test: ContractCase): void {
       });
     });
 
-    test("lasts to the millisecond before its end, and not at it", async (world) => {
+    test("an incident mode is active 1 ms before its end time and inactive at that time", async (world) => {
       await set(world, { stopCaching: true });
 
       await world.at(MINUTE_MS - 1);
@@ -42,14 +42,14 @@ export function describeIncident(test: ContractCase): void {
       expect(await pulled(world)).toBeUndefined();
     });
 
-    test("is ended by a duration of zero", async (world) => {
+    test("setting a duration of zero ends the incident mode", async (world) => {
       await set(world, { stopCaching: true });
 
       expect(await set(world, { lastsMs: 0 })).toMatchObject({ endsAtMs: undefined });
       expect(await pulled(world)).toBeUndefined();
     });
 
-    test("is what the last call said, as a whole", async (world) => {
+    test("setting an incident mode replaces all settings of the previous one", async (world) => {
       await set(world, { stopCaching: true, maxStalenessMs: 500 });
       await set(world, { stopCreating: true });
 
@@ -60,7 +60,7 @@ export function describeIncident(test: ContractCase): void {
       });
     });
 
-    test("is in the audit trail where a call is named, and only there", async (world) => {
+    test("setting an incident mode is audited only if the command carries audit information", async (world) => {
       const origin = { method: "coatcheck.v1.AdminService/SetIncidentMode", caller: "sre" };
       await set(world, {
         stopCaching: true,
@@ -83,7 +83,7 @@ export function describeIncident(test: ContractCase): void {
 
     describeRanks(test);
 
-    test("outlives a new generation of the log", async (world) => {
+    test("an incident mode survives a new log generation", async (world) => {
       await set(world, { stopCaching: true });
       await world.openGeneration();
 
@@ -92,9 +92,12 @@ export function describeIncident(test: ContractCase): void {
   });
 }
 
-/** Of two calls at a time one has to hold in all partitions, or neither would be in effect. */
+/**
+ * Two concurrent calls must resolve to the same winner in every partition, or neither mode would be
+ * fully in effect. The first partition gives each call a rank, and the highest rank wins.
+ */
 function describeRanks(test: ContractCase): void {
-  test("is ranked by the partition that leads, each call above the last", async (world) => {
+  test("the leading partition ranks each incident mode call higher than the previous one", async (world) => {
     const first = await set(world);
     const second = await set(world);
     const third = await set(world, { rank: second.rank + 10 });
@@ -102,13 +105,13 @@ function describeRanks(test: ContractCase): void {
     expect([second.rank, third.rank]).toEqual([first.rank + 1, second.rank + 10]);
   });
 
-  test("is not set by a call of a lower rank, nor by the same again", async (world) => {
+  test("an incident mode call with a lower or equal rank is ignored", async (world) => {
     const { rank } = await set(world, { stopCaching: true });
 
     const lower = await set(world, { stopCreating: true, leads: false, rank: rank - 1 });
     const same = await set(world, { lastsMs: 0, leads: false, rank });
 
-    // Each is told what holds instead.
+    // Both calls return the mode that is in effect instead.
     expect([lower, same]).toEqual([
       { endsAtMs: START_MS + MINUTE_MS, leaseMaxMs: 3_000, rank },
       { endsAtMs: START_MS + MINUTE_MS, leaseMaxMs: 3_000, rank },
@@ -116,7 +119,7 @@ function describeRanks(test: ContractCase): void {
     expect(await pulled(world)).toMatchObject({ stopCaching: true, stopCreating: false });
   });
 
-  test("is set by a call of a higher rank, and its end keeps its rank too", async (world) => {
+  test("a higher-ranked call ends the incident mode, and a late call of equal rank cannot restart it", async (world) => {
     const { rank } = await set(world, { stopCaching: true });
 
     const ended = await set(world, { lastsMs: 0, leads: false, rank: rank + 1 });

@@ -2,21 +2,24 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, PARTITION, type Ticket, type World } from "../world.js";
 
-/** More than one step looks at. */
+/** More sessions than one sweep step scans. */
 const MANY = 330;
 
 const UNLIMITED = { maxSessionsPerSubject: 0 };
 
-/** Contract cases for settling: what a cutoff ended stops counting long before its deadline. */
+/**
+ * Tests the sweep (`settle`) that marks the sessions covered by a cutoff as revoked, so that they
+ * stop counting as active long before their deadlines.
+ */
 export function describeSettle(test: ContractCase): void {
-  describe("settling", () => {
-    test("has nothing to do without a cutoff", async (world) => {
+  describe("sweeping sessions after a group revocation", () => {
+    test("the sweep does nothing if there was no group revocation", async (world) => {
       await world.create();
 
       expect(await settle(world)).toEqual([{ settled: 0, nextInMs: undefined }]);
     });
 
-    test("looks once, however many cutoffs came before it began", async (world) => {
+    test("one sweep handles all group revocations made before it started", async (world) => {
       await world.create();
       await world.revokeTenant();
       await world.revokeTenant({ clientId: "mobile" });
@@ -24,7 +27,7 @@ export function describeSettle(test: ContractCase): void {
       expect(await settle(world)).toEqual([{ settled: 1, nextInMs: undefined }]);
     });
 
-    test("takes what a cutoff ended off the count, in steps, and says so as before", async (world) => {
+    test("the sweep removes revoked sessions from the active count in steps, without changing how they validate", async (world) => {
       const sessions = await createMany(world);
       await world.revokeTenant();
       const before = await world.validate(first(sessions));
@@ -38,7 +41,7 @@ export function describeSettle(test: ContractCase): void {
       expect(await world.validate(first(sessions))).toEqual(before);
     });
 
-    test("leaves alone what lives, and what was created since", async (world) => {
+    test("the sweep skips other clients' sessions and sessions created after the revocation", async (world) => {
       const [other] = await createMany(world, { clientId: "mobile" });
       await world.create({ policy: UNLIMITED });
       await world.revokeTenant({ clientId: "web" });
@@ -51,7 +54,7 @@ export function describeSettle(test: ContractCase): void {
       expect(await world.outcome(other ?? expect.fail("no session"))).toBe("valid");
     });
 
-    test("judges each session again: one that was spared since lives", async (world) => {
+    test("a sweep in progress keeps a session that a later subject revocation exempts", async (world) => {
       const sessions = await createMany(world);
       await world.revokeTenant({ clientId: "mobile" });
       await world.store.sessions.settle(PARTITION, 0);
@@ -63,7 +66,7 @@ export function describeSettle(test: ContractCase): void {
       expect(await world.outcome(first(sessions))).toBe("valid");
     });
 
-    test("looks again at all where another cutoff came meanwhile", async (world) => {
+    test("the sweep rescans all sessions if another group revocation arrives while it runs", async (world) => {
       await createMany(world, { clientId: "web" });
       await createMany(world, { clientId: "mobile" });
       await world.revokeTenant({ clientId: "web" });
@@ -75,7 +78,7 @@ export function describeSettle(test: ContractCase): void {
       expect(await liveCount(world)).toBe(0);
     });
 
-    test("begins anew where the history has changed", async (world) => {
+    test("the sweep still reaches every revoked session if a new log generation starts midway", async (world) => {
       await createMany(world);
       await world.revokeTenant();
       await world.store.sessions.settle(PARTITION, 0);
@@ -86,7 +89,7 @@ export function describeSettle(test: ContractCase): void {
       expect(await liveCount(world)).toBe(0);
     });
 
-    test("of a subject with few sessions is over with the revocation", async (world) => {
+    test("revoking a subject with few sessions updates the active count at once and needs no sweep", async (world) => {
       const session = await world.create();
       await world.revokeSubject();
 
@@ -99,7 +102,7 @@ export function describeSettle(test: ContractCase): void {
     });
 
     for (const number of [25, 26, 27]) {
-      test(`leaves the one that was spared of ${number}, and no other`, async (world) => {
+      test(`after revoking all but one of a subject's ${number} sessions, the sweep leaves only that one active`, async (world) => {
         const spared = await world.create({ policy: UNLIMITED });
         await world.elapse(1);
         await createMany(world, {}, number - 1);
@@ -112,7 +115,7 @@ export function describeSettle(test: ContractCase): void {
       });
     }
 
-    test("of a subject with many sessions goes on after it", async (world) => {
+    test("revoking a subject with many sessions lowers the active count fully only after the sweep", async (world) => {
       await createMany(world);
       await world.revokeSubject();
       expect(await liveCount(world)).toBeGreaterThan(0);
@@ -124,7 +127,7 @@ export function describeSettle(test: ContractCase): void {
   });
 }
 
-/** Settles until nothing is left; the steps that it took. */
+/** Sweeps until nothing is left, and returns the result of each step. */
 async function settle(world: World) {
   const steps = [];
   do {

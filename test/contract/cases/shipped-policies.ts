@@ -7,14 +7,14 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
-/** The longest that a session may last, and go without activity, by NIST SP 800-63B-4. */
+/** The maximum overall and inactivity timeouts that NIST SP 800-63B-4 allows at each level. */
 const NIST = {
   AAL1: { overallMs: 30 * DAY_MS, inactivityMs: undefined },
   AAL2: { overallMs: DAY_MS, inactivityMs: HOUR_MS },
   AAL3: { overallMs: 12 * HOUR_MS, inactivityMs: 15 * MINUTE_MS },
 } as const;
 
-/** The level whose timeouts each shipped policy keeps. */
+/** The NIST assurance level whose timeouts each built-in policy must meet. */
 const LEVELS = {
   default: "AAL2",
   anonymous: "AAL2",
@@ -23,10 +23,10 @@ const LEVELS = {
   banking: "AAL3",
 } as const satisfies Readonly<Record<string, keyof typeof NIST>>;
 
-/** The timeouts of the shipped policies, as sessions meet them (S-07). */
+/** Tests the timeouts of the built-in policies on real sessions (S-07). */
 export function describeShippedPolicies(test: ContractCase): void {
-  describe("the shipped policies", () => {
-    test("are all held to a level of NIST", () => {
+  describe("the built-in policies", () => {
+    test("every built-in policy is assigned a NIST assurance level in this test", () => {
       expect(Object.keys(LEVELS)).toEqual([...SHIPPED_POLICIES.keys()]);
       return Promise.resolve();
     });
@@ -35,7 +35,7 @@ export function describeShippedPolicies(test: ContractCase): void {
       const { overallMs, inactivityMs } = NIST[level];
       const policy = SHIPPED_POLICIES.get(name) ?? expect.fail(name);
 
-      test(`${name}: used all the time, it ends within the ${level} bound`, async (world) => {
+      test(`a constantly used session under the ${name} policy expires within the NIST ${level} overall timeout`, async (world) => {
         const session = await world.create({ policy });
         const { absoluteTimeoutMs, idleTimeoutMs } = policy;
         await useUntil(world, session, {
@@ -51,7 +51,7 @@ export function describeShippedPolicies(test: ContractCase): void {
       });
 
       if (inactivityMs === undefined) continue;
-      test(`${name}: unused, it ends within the ${level} bound`, async (world) => {
+      test(`an idle session under the ${name} policy expires within the NIST ${level} inactivity timeout`, async (world) => {
         const session = await world.create({ policy });
 
         await world.at(policy.idleTimeoutMs - 1);

@@ -2,15 +2,15 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, mustBe, PARTITION, request, START_MS, type World } from "../world.js";
 
-// 33 of a tenant are 3 in each of the 16 partitions: 2.06, rounded up.
+// A cap of 33 allows 3 sessions in each of the 16 partitions: 33 / 16, rounded up.
 const CAP = 33;
 const SHARE = 3;
 
-/** Contract cases for a tenant's cap: the sessions that count, and the end of their counting. */
+/** Tests which sessions count towards a tenant's cap, and when they stop counting. */
 export function describeTenantCap(test: ContractCase): void {
   let subjects = 0;
 
-  /** Each of another subject, so that no subject's own limit is met. */
+  /** Uses a new subject each time, so that the per-subject limit never applies. */
   async function tryCreate(world: World, overrides: Parameters<World["tryCreate"]>[0] = {}) {
     subjects += 1;
     return await world.tryCreate({
@@ -46,33 +46,33 @@ export function describeTenantCap(test: ContractCase): void {
     }
   }
 
-  describe("a tenant's cap on live sessions", () => {
-    test("admits a sixteenth of it, rounded up, in each partition", async (world) => {
+  describe("a tenant's cap on active sessions", () => {
+    test("each partition admits one sixteenth of the tenant cap, rounded up", async (world) => {
       await fill(world);
 
       expect(await tryCreate(world)).toEqual({ kind: "tenant-full" });
     });
 
-    test("does not concern other tenants", async (world) => {
+    test("a tenant at its cap does not block other tenants", async (world) => {
       await fill(world);
 
       expect((await tryCreate(world, { tenantId: "globex" })).kind).toBe("created");
     });
 
-    test("counts anonymous sessions", async (world) => {
+    test("anonymous sessions count towards the tenant cap", async (world) => {
       await fill(world, { subject: "" });
 
       expect((await tryCreate(world)).kind).toBe("tenant-full");
     });
 
-    test("counts sessions that were created without a cap", async (world) => {
+    test("sessions created before a tenant cap was set count towards it", async (world) => {
       await fill(world, { tenantSessionsMax: undefined });
 
       expect((await tryCreate(world)).kind).toBe("tenant-full");
       expect((await tryCreate(world, { tenantSessionsMax: undefined })).kind).toBe("created");
     });
 
-    test("writes and evicts nothing where it refuses", async (world) => {
+    test("a creation rejected by the tenant cap writes and evicts nothing", async (world) => {
       const full = await fill(world);
       const refused = world.createCommand({ subject: "alice", tenantSessionsMax: CAP });
 
@@ -85,7 +85,7 @@ export function describeTenantCap(test: ContractCase): void {
       }
     });
 
-    test("answers a repeat of what it admitted", async (world) => {
+    test("retrying a successful creation still succeeds when the tenant is at its cap", async (world) => {
       const first = await create(world, { subject: "alice", request: request("a") });
       await create(world);
       await create(world);
@@ -95,7 +95,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect(repeat).toMatchObject({ kind: "created", sessionId: first.sessionId, repeated: true });
     });
 
-    test("has room again after a revocation, once", async (world) => {
+    test("revoking the same session twice frees only one slot under the tenant cap", async (world) => {
       const [first] = await fill(world);
       if (first === undefined) throw new Error("nothing was created");
       await world.revoke(first);
@@ -105,7 +105,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect((await tryCreate(world)).kind).toBe("tenant-full");
     });
 
-    test("admits a login that evicts a session of its subject", async (world) => {
+    test("a login at the tenant cap succeeds if it evicts one of the subject's sessions", async (world) => {
       const policy = { maxSessionsPerSubject: SHARE };
       await fill(world, { subject: "alice", policy });
 
@@ -115,14 +115,14 @@ export function describeTenantCap(test: ContractCase): void {
       expect((await tryCreate(world)).kind).toBe("tenant-full");
     });
 
-    test("lets a subject's own limit speak first", async (world) => {
+    test("the subject's session limit is reported before the tenant cap", async (world) => {
       const policy = { maxSessionsPerSubject: SHARE, limitAction: "deny" } as const;
       await fill(world, { subject: "alice", policy });
 
       expect((await tryCreate(world, { subject: "alice", policy })).kind).toBe("limit-reached");
     });
 
-    test("counts an expired session until the reaper wrote its end, and never twice", async (world) => {
+    test("an expired session counts towards the tenant cap until it is reaped, and is subtracted once", async (world) => {
       const policy = { idleTimeoutMs: 60_000, retentionMs: 600_000 };
       const [, second, third] = await fill(world, { policy });
       await world.at(50_000);
@@ -136,7 +136,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect((await tryCreate(world, { policy })).kind).toBe("created");
       expect((await tryCreate(world, { policy })).kind).toBe("tenant-full");
 
-      // Every record goes, the first one's with its end written long before.
+      // Delete every record, including the first one, whose expiry was recorded long ago.
       await world.at(900_000);
       await reap(world);
       await world.at(1_800_000);
@@ -145,7 +145,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect((await tryCreate(world, { policy })).kind).toBe("tenant-full");
     });
 
-    test("has room for a subject whose own expired session is found on the way", async (world) => {
+    test("a login frees the tenant cap slots of the same subject's expired sessions", async (world) => {
       await fill(world, { policy: { idleTimeoutMs: 60_000 }, subject: "alice" });
 
       await world.at(60_000);
@@ -158,17 +158,17 @@ export function describeTenantCap(test: ContractCase): void {
 
     for (const [scope, revoke] of [
       ["a tenant", async (world: World) => await world.revokeTenant()],
-      ["a client", async (world: World) => await world.revokeTenant({ clientId: "web" })],
-      ["all", async (world: World) => await world.revokeScope({ kind: "all" })],
+      ["a client id", async (world: World) => await world.revokeTenant({ clientId: "web" })],
+      ["all sessions", async (world: World) => await world.revokeScope({ kind: "all" })],
       [
-        "what was created before an instant",
+        "sessions older than a given time",
         async (world: World) => {
           await world.at(1);
           await world.revokeTenant({ createdBeforeMs: START_MS + 1 });
         },
       ],
     ] as const) {
-      test(`has room at once after a cutoff of ${scope}, once`, async (world) => {
+      test(`revoking ${scope} frees the tenant cap slots immediately, and the later sweep frees no more`, async (world) => {
         await fill(world);
         await revoke(world);
 
@@ -180,7 +180,7 @@ export function describeTenantCap(test: ContractCase): void {
       });
     }
 
-    test("has room at once after a cutoff of the tenant among many others", async (world) => {
+    test("revoking a tenant frees its cap immediately, even among many sessions of another tenant", async (world) => {
       await fill(world);
       await createOthers(world);
       await world.revokeTenant();
@@ -195,7 +195,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect((await tryCreate(world)).kind).toBe("tenant-full");
     });
 
-    test("leaves to the settler what takes more than a few steps", async (world) => {
+    test("a creation at the tenant cap sweeps only some revoked sessions and leaves the rest for later", async (world) => {
       await fill(world);
       await createOthers(world);
       await world.revokeTenant({ tenantId: "globex" });
@@ -208,7 +208,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect(liveSessions).toBeLessThan(SHARE + 400);
     });
 
-    test("has room at once after a cutoff of a subject, for those it ended", async (world) => {
+    test("revoking a subject immediately frees the tenant cap slots of all but the exempt session", async (world) => {
       await fill(world, { subject: "alice" });
       const spared = await tryCreate(world, { subject: "alice", tenantSessionsMax: undefined });
       await world.revokeSubject({ exceptSessionId: mustBe(spared, "created").sessionId });
@@ -219,7 +219,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect((await tryCreate(world)).kind).toBe("tenant-full");
     });
 
-    test("counts what can be recovered until its window is over", async (world) => {
+    test("a recoverable session counts towards the tenant cap until its recovery window closes", async (world) => {
       const policy = { idleTimeoutMs: 60_000, recoveryWindowMs: 600_000 };
       await fill(world, { policy });
 
@@ -233,7 +233,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect((await tryCreate(world)).kind).toBe("tenant-full");
     });
 
-    test("does not count a rotation", async (world) => {
+    test("a token rotation does not use another slot under the tenant cap", async (world) => {
       const first = await create(world);
       await world.rotate(first, "login");
       await create(world);
@@ -241,7 +241,7 @@ export function describeTenantCap(test: ContractCase): void {
       expect((await tryCreate(world)).kind).toBe("created");
     });
 
-    test("takes a session off once that expired and was then revoked", async (world) => {
+    test("a session that expires and is then revoked frees only one slot under the tenant cap", async (world) => {
       const first = await create(world, { policy: { idleTimeoutMs: 60_000 } });
       await create(world);
       await create(world);

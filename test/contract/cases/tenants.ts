@@ -15,7 +15,7 @@ import {
 const FOREIGN = { tenantIds: ["globex", "initech"] };
 const OWN = { tenantIds: ["globex", TENANT] };
 
-/** Operations of a caller that may touch some tenants only (S-28). */
+/** Tests the ownership checks for a caller that is restricted to some tenants (S-28). */
 export function describeTenants(test: ContractCase): void {
   async function touch(
     world: World,
@@ -51,7 +51,7 @@ export function describeTenants(test: ContractCase): void {
   }
 
   describe("a session of another tenant", () => {
-    test("is not found by a revocation, which changes nothing", async (world) => {
+    test('revoking another tenant\'s session returns "no-record" and changes nothing', async (world) => {
       const session = await world.create();
 
       expect(await revoke(world, session, { precondition: FOREIGN })).toBe("no-record");
@@ -60,7 +60,7 @@ export function describeTenants(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("is not found by the repeat of a revocation either", async (world) => {
+    test("a revocation retried by a caller of another tenant does not return the first result", async (world) => {
       const session = await world.create();
       const repeatable = { request: request("revoke") };
       await revoke(world, session, { ...repeatable, precondition: OWN });
@@ -71,10 +71,10 @@ export function describeTenants(test: ContractCase): void {
       expect(await revoke(world, session, { ...repeatable, precondition: OWN })).toBe("revoked");
     });
 
-    test("is not found by a rotation, with any token of it", async (world) => {
+    test('rotating another tenant\'s session returns "not-found" for both current and retired tokens', async (world) => {
       const first = await world.create();
       const second = await world.rotate(first, "login");
-      // Presented after its validity, a retired token would end the session.
+      // By now, reusing the retired token would revoke the session if the tenant check came second.
       await world.at(31_000);
 
       for (const ticket of [first, second]) {
@@ -89,7 +89,7 @@ export function describeTenants(test: ContractCase): void {
       expect(await world.outcome(second)).toBe("valid");
     });
 
-    test("is not found by the repeat of a rotation either", async (world) => {
+    test('a rotation retried by a caller of another tenant returns "not-found"', async (world) => {
       const session = await world.create();
       const repeatable = { request: request("rotate") };
       await world.rotate(session, "login", repeatable);
@@ -102,7 +102,7 @@ export function describeTenants(test: ContractCase): void {
       expect(repeat).toMatchObject({ kind: "refused", outcome: "not-found" });
     });
 
-    test("is not found by a reader, live or ended", async (world) => {
+    test("reading another tenant's session returns nothing, whether it is active or revoked", async (world) => {
       const session = await world.create();
 
       for (const precondition of [FOREIGN, { tenantIds: [] }]) {
@@ -113,7 +113,7 @@ export function describeTenants(test: ContractCase): void {
       expect(await read(world, session, OWN)).toBe("revoked");
     });
 
-    test("is not found by an update, which changes nothing", async (world) => {
+    test('updating another tenant\'s session returns "not-found" and changes nothing', async (world) => {
       const session = await world.create();
 
       const change = { precondition: FOREIGN, invalidateCaches: true };
@@ -123,7 +123,7 @@ export function describeTenants(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("is not found by the repeat of an update either", async (world) => {
+    test('an update retried by a caller of another tenant returns "not-found"', async (world) => {
       const session = await world.create();
       const repeatable = { request: request("update") };
       await world.update(session, { ...repeatable, precondition: OWN });
@@ -137,7 +137,7 @@ export function describeTenants(test: ContractCase): void {
       );
     });
 
-    test("is not found by a repeat when its record is gone, but what did it is remembered", async (world) => {
+    test("once a session is deleted, only a caller without tenant restrictions gets a retry's stored result", async (world) => {
       const policy = { idleTimeoutMs: 0, absoluteTimeoutMs: 60_000, retentionMs: 10_000 };
       const session = await world.create({ policy });
       const rotated = { request: request("rotate") };
@@ -149,7 +149,7 @@ export function describeTenants(test: ContractCase): void {
       await world.store.sessions.reap(PARTITION, 1_000);
       expect(await world.state(session)).toBe("gone");
 
-      // Nobody knows any more whose it was, so a caller of some tenants is told nothing.
+      // The session's tenant is no longer known, so a tenant-restricted caller gets no result.
       for (const precondition of [FOREIGN, OWN]) {
         expect(await revoke(world, session, { ...revoked, precondition })).toBe("no-record");
         expect(await world.tryRotate(session, "login", { ...rotated, precondition })).toMatchObject(
@@ -163,7 +163,7 @@ export function describeTenants(test: ContractCase): void {
       expect((await world.tryRotate(session, "login", rotated)).kind).toBe("superseded");
     });
 
-    test("is not found by a reported use, which moves nothing", async (world) => {
+    test('touching another tenant\'s session returns "not-found" and does not extend its idle deadline', async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       await world.at(50_000);
 
@@ -175,8 +175,8 @@ export function describeTenants(test: ContractCase): void {
     });
   });
 
-  describe("a session of one of the tenants", () => {
-    test("is used, rotated and revoked", async (world) => {
+  describe("a session of one of the caller's tenants", () => {
+    test("a caller can touch, rotate and revoke a session in one of its own tenants", async (world) => {
       const session = await world.create();
 
       expect(await touch(world, session, OWN.tenantIds)).toEqual(["valid"]);
@@ -184,7 +184,7 @@ export function describeTenants(test: ContractCase): void {
       expect(await revoke(world, successor, { precondition: OWN })).toBe("revoked");
     });
 
-    test("is used beside foreign ones in one step, each answered by its own tenant", async (world) => {
+    test("a batch of touches checks the tenant of each session separately", async (world) => {
       const own = await world.create({ tenantId: "globex" });
       const other = await world.create();
       const uses = [own, other].map(({ sessionId, tokenDigest }) => ({
@@ -198,7 +198,7 @@ export function describeTenants(test: ContractCase): void {
       expect(outcomes).toEqual(["valid", "not-found"]);
     });
 
-    test("is used where the use names its tenant, and under no other name", async (world) => {
+    test("a touch that names a tenant applies only if the session belongs to that tenant", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       const { sessionId, tokenDigest } = session;
       await world.at(50_000);
@@ -209,7 +209,7 @@ export function describeTenants(test: ContractCase): void {
         "not-found",
         "not-found",
       ]);
-      // Neither of them moved it.
+      // Neither touch recorded activity.
       expect((await world.store.sessions.read(sessionId))?.lastSeenAtMs).toBe(START_MS);
       const own = { ...use, tenantId: TENANT };
       expect(await world.store.sessions.touch(PARTITION, [own, ...named])).toEqual([
@@ -227,7 +227,7 @@ export function describeTenants(test: ContractCase): void {
     const ALICE = { tenantIds: [TENANT], subject: SUBJECT };
     const NOBODY = { tenantIds: [TENANT], subject: "" };
 
-    test("is not found by who names the subject, and by its own it is", async (world) => {
+    test("a read, update or revocation that names a subject succeeds only for that subject's session", async (world) => {
       const session = await world.create();
 
       for (const precondition of [MALLORY, NOBODY]) {
@@ -242,7 +242,7 @@ export function describeTenants(test: ContractCase): void {
       expect(await revoke(world, session, { precondition: ALICE })).toBe("revoked");
     });
 
-    test("is another one where the tenant is, however alike the subjects are", async (world) => {
+    test("a subject with the same name in another tenant cannot read or revoke the session", async (world) => {
       const session = await world.create();
       const namesake = { tenantIds: ["globex"], subject: SUBJECT };
 
@@ -252,7 +252,7 @@ export function describeTenants(test: ContractCase): void {
       expect(await read(world, session, either)).toBe("active");
     });
 
-    test("is not handed to the repeat of its own call", async (world) => {
+    test("an update or revocation retried for another subject does not return the first result", async (world) => {
       const session = await world.create();
       const updated = { request: request("update") };
       const revoked = { request: request("revoke") };
@@ -265,7 +265,7 @@ export function describeTenants(test: ContractCase): void {
       expect(await revoke(world, session, { ...revoked, precondition: ALICE })).toBe("revoked");
     });
 
-    test("is nobody's where it is anonymous", async (world) => {
+    test("an anonymous session passes the subject check only for the empty subject", async (world) => {
       const anonymous = await world.create({ subject: "" });
 
       expect(await read(world, anonymous, ALICE)).toBe("nothing");

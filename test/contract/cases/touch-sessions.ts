@@ -10,7 +10,9 @@ import {
   type World,
 } from "../world.js";
 
-/** Reported uses: what caches answered. */
+/**
+ * Tests touches, which report the activity of sessions that clients validated from their caches.
+ */
 export function describeTouch(test: ContractCase): void {
   async function report(
     world: World,
@@ -27,8 +29,8 @@ export function describeTouch(test: ContractCase): void {
     return (record?.lastSeenAtMs ?? Number.NaN) - START_MS;
   }
 
-  describe("a reported use", () => {
-    test("moves the idle deadline from when it happened, S-17", async (world) => {
+  describe("reporting session activity (touch)", () => {
+    test("a touch extends the idle deadline from the time of the activity, not of the report, S-17", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       await world.at(50_000);
 
@@ -41,7 +43,7 @@ export function describeTouch(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("expired-idle");
     });
 
-    test("never moves the idle deadline back", async (world) => {
+    test("a touch for older activity never moves the idle deadline back", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       await world.at(50_000);
       await world.use(session);
@@ -51,7 +53,7 @@ export function describeTouch(test: ContractCase): void {
       expect(await lastSeenMs(world, session)).toBe(50_000);
     });
 
-    test("reported twice at once counts as the later one", async (world) => {
+    test("of two touches for one session in a batch, the more recent activity wins", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       await world.at(50_000);
 
@@ -63,7 +65,7 @@ export function describeTouch(test: ContractCase): void {
       expect(await lastSeenMs(world, session)).toBe(50_000);
     });
 
-    test("from before the session's creation changes nothing", async (world) => {
+    test("a touch dated before the session's creation changes nothing", async (world) => {
       const session = await world.create();
       await world.at(1_000);
 
@@ -72,7 +74,7 @@ export function describeTouch(test: ContractCase): void {
       expect(await lastSeenMs(world, session)).toBe(0);
     });
 
-    test("of a session that has died since leaves it dead", async (world) => {
+    test("a touch does not revive a session that has since expired or been revoked", async (world) => {
       const idle = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       const revoked = await world.create({ policy: { idleTimeoutMs: 600_000 } });
       await world.revoke(revoked);
@@ -85,7 +87,7 @@ export function describeTouch(test: ContractCase): void {
       expect(await world.outcome(revoked)).toBe("revoked");
     });
 
-    test("counts for the token in grace, not for a retired or unknown one", async (world) => {
+    test("a touch accepts the current and the grace-period token, but not a retired or unknown one", async (world) => {
       const first = await world.create();
       const second = await world.rotate(first, "periodic");
       const third = await world.rotate(second, "periodic");
@@ -101,7 +103,7 @@ export function describeTouch(test: ContractCase): void {
       expect(outcomes).toEqual(["rotated", "valid", "valid", "not-found", "not-found"]);
     });
 
-    test("of a retired or unknown token writes nothing", async (world) => {
+    test("a touch with a retired or unknown token records no activity", async (world) => {
       const session = await world.create();
       await world.rotate(session, "login");
       await world.at(120_000);
@@ -112,7 +114,7 @@ export function describeTouch(test: ContractCase): void {
       expect(await lastSeenMs(world, session)).toBe(0);
     });
 
-    test("of none is answered with none", async (world) => {
+    test("an empty batch of touches returns an empty result", async (world) => {
       expect(await world.store.sessions.touch(PARTITION, [])).toEqual([]);
     });
   });

@@ -2,10 +2,10 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, mustBe, request, START_MS } from "../world.js";
 
-/** Updates of the facts. */
+/** Tests updating a session's data. */
 export function describeUpdate(test: ContractCase): void {
-  describe("an update", () => {
-    test("replaces the facts and raises the version", async (world) => {
+  describe("updating a session", () => {
+    test("an update replaces the session data and increments the version", async (world) => {
       const session = await world.create();
       await world.at(1_000);
 
@@ -20,7 +20,7 @@ export function describeUpdate(test: ContractCase): void {
       expect((await world.validate(session)).record?.facts).toEqual(Buffer.from("new facts"));
     });
 
-    test("keeps as many earlier versions as it is told, the newest first", async (world) => {
+    test("an update retains the requested number of earlier versions, newest first", async (world) => {
       const session = await world.create();
       const kept = [];
 
@@ -48,7 +48,7 @@ export function describeUpdate(test: ContractCase): void {
       });
     });
 
-    test("appends nothing unless caches are to forget", async (world) => {
+    test("an update logs a CHANGED event only if invalidateCaches is set", async (world) => {
       const session = await world.create();
 
       const quiet = mustBe(await world.update(session), "updated");
@@ -76,7 +76,7 @@ export function describeUpdate(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("valid");
     });
 
-    test("at another version is a conflict and changes nothing", async (world) => {
+    test("an update that expects an outdated version returns a conflict and changes nothing", async (world) => {
       const session = await world.create();
       await world.update(session);
 
@@ -92,7 +92,7 @@ export function describeUpdate(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("of two at the same version lets one through", async (world) => {
+    test("only one of two concurrent updates that expect the same version succeeds", async (world) => {
       const session = await world.create();
 
       const results = await Promise.all([world.update(session), world.update(session)]);
@@ -100,7 +100,7 @@ export function describeUpdate(test: ContractCase): void {
       expect(results.map(({ kind }) => kind).toSorted()).toEqual(["updated", "version-conflict"]);
     });
 
-    test("that changes nothing writes nothing", async (world) => {
+    test("an update without changes keeps the version and logs no event", async (world) => {
       const session = await world.create();
       await world.at(1_000);
 
@@ -114,7 +114,7 @@ export function describeUpdate(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("of a session that is not live is refused with what is left of it", async (world) => {
+    test("updating a revoked or expired session is rejected and returns its record", async (world) => {
       const revoked = await world.create();
       const idle = await world.create({ policy: { idleTimeoutMs: 1_000 } });
       await world.revoke(revoked);
@@ -130,7 +130,7 @@ export function describeUpdate(test: ContractCase): void {
       });
     });
 
-    test("of a session under a cutoff is refused", async (world) => {
+    test("updating a session that was revoked with its subject is rejected", async (world) => {
       const session = await world.create();
       await world.revokeSubject();
 
@@ -140,11 +140,11 @@ export function describeUpdate(test: ContractCase): void {
       });
     });
 
-    test("of an unknown session finds nothing", async (world) => {
+    test('updating an unknown session returns "not-found"', async (world) => {
       expect(await world.update(world.createCommand())).toEqual({ kind: "not-found" });
     });
 
-    test("repeated is handed its result and changes nothing", async (world) => {
+    test("a retried update returns the first result and changes nothing", async (world) => {
       const session = await world.create();
       const change = { invalidateCaches: true, request: request("update") } as const;
       const first = mustBe(await world.update(session, change), "updated");
@@ -156,7 +156,7 @@ export function describeUpdate(test: ContractCase): void {
       expect(await world.events()).toHaveLength(1);
     });
 
-    test("repeated with other arguments is refused", async (world) => {
+    test("an update that reuses a request id with different arguments is rejected", async (world) => {
       const session = await world.create();
       await world.update(session, { request: request("update") });
 

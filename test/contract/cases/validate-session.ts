@@ -5,10 +5,12 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, freshDigest, mustBe, START_MS, TENANT, type World } from "../world.js";
 
-/** Validation: outcomes, their precedence, deadlines, touches, binding, requirements. */
+/**
+ * Tests validation: outcomes and their precedence, deadlines, touches, binding and requirements.
+ */
 export function describeValidate(test: ContractCase): void {
-  describe("a validation", () => {
-    test("of a live session answers its record and nothing else", async (world) => {
+  describe("validating a token", () => {
+    test("validating an active session returns its record, without warnings or a grace period", async (world) => {
       const session = await world.create({
         checked: { aal: 2, amr: ["pwd"], authenticationAgeMs: 5_000 },
       });
@@ -25,7 +27,7 @@ export function describeValidate(test: ContractCase): void {
       expect(reply.record).toEqual(session.record);
     });
 
-    test("of an unknown session is not found", async (world) => {
+    test('validating an unknown session id or an unknown token returns "not-found"', async (world) => {
       const session = await world.create();
       const unknown = world.createCommand();
 
@@ -38,7 +40,7 @@ export function describeValidate(test: ContractCase): void {
       });
     });
 
-    test("for another tenant or audience is not found", async (world) => {
+    test('validating for another tenant or audience returns "not-found"', async (world) => {
       const session = await world.create({ clientId: "web" });
 
       expect(await world.outcome(session, { tenantId: "umbrella" })).toBe("not-found");
@@ -46,7 +48,7 @@ export function describeValidate(test: ContractCase): void {
       expect(await world.outcome(session, { audienceClientIds: ["api", "web"] })).toBe("valid");
     });
 
-    test("with an unknown secret changes nothing, S-02", async (world) => {
+    test("validating an unknown token records no activity and leaves the session valid, S-02", async (world) => {
       const session = await world.create();
       await world.at(120_000);
 
@@ -57,7 +59,7 @@ export function describeValidate(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("valid");
     });
 
-    test("says the head it was computed at and the revision of issue", async (world) => {
+    test("a validation returns the log's newest revision and the revision the session was issued at", async (world) => {
       const session = await world.create();
       const other = await world.create();
       const revoked = mustBe(await world.revoke(other), "revoked");
@@ -70,7 +72,7 @@ export function describeValidate(test: ContractCase): void {
       expect(refusal.asOf).toEqual(revoked.revision);
     });
 
-    test("at a revision the log has not reached is refused as behind", async (world) => {
+    test("a validation throws StoreBehindError if the log has not reached minRevision", async (world) => {
       const session = await world.create();
       const head = await world.head();
 
@@ -86,7 +88,7 @@ export function describeValidate(test: ContractCase): void {
       ).rejects.toThrow(StoreBehindError);
     });
 
-    test("of many answers each as if it were alone", async (world) => {
+    test("batched validations return the same results as individual ones", async (world) => {
       const live = await world.create();
       const dead = await world.create();
       await world.revoke(dead);
@@ -124,13 +126,16 @@ export function describeValidate(test: ContractCase): void {
 }
 
 function describePrecedence(test: ContractCase): void {
-  describe("where several refusals apply", () => {
+  describe("the precedence of validation outcomes", () => {
     const everything: Partial<ValidateCommand> = {
       binding: { ipAddress: "", userAgent: "", deviceId: "" },
       requirements: { minAal: 3, maxAuthAgeMs: 0, requiredAmr: [] },
     };
 
-    /** A session that is retired-token, idle- and absolute-expired, bound and weak. */
+    /**
+     * Creates a session with short timeouts, an enforced binding and no assurance level, and
+     * returns a retired token for it.
+     */
     async function createWeak(world: World): Promise<Parameters<World["outcome"]>[0]> {
       const session = await world.create({
         policy: {
@@ -143,7 +148,7 @@ function describePrecedence(test: ContractCase): void {
       return session;
     }
 
-    test("another tenant hides that the session has ended", async (world) => {
+    test("validating for another tenant does not reveal that the session was revoked", async (world) => {
       const session = await world.create();
       await world.revoke(session);
 
@@ -153,7 +158,7 @@ function describePrecedence(test: ContractCase): void {
       });
     });
 
-    test("an unknown secret and a wrong audience hide that the session has ended", async (world) => {
+    test("an unknown token or a wrong audience does not reveal that the session was revoked", async (world) => {
       const session = await world.create();
       await world.revoke(session);
 
@@ -164,7 +169,7 @@ function describePrecedence(test: ContractCase): void {
       });
     });
 
-    test("revoked comes before expired", async (world) => {
+    test('a session that is both revoked and expired validates as "revoked"', async (world) => {
       const session = await createWeak(world);
       await world.revoke(session);
       await world.at(20_000);
@@ -172,7 +177,7 @@ function describePrecedence(test: ContractCase): void {
       expect(await world.outcome(session, everything)).toBe("revoked");
     });
 
-    test("a cutoff comes before expired", async (world) => {
+    test('an expired session that was revoked with its subject validates as "revoked"', async (world) => {
       const session = await createWeak(world);
       await world.revokeSubject();
       await world.at(20_000);
@@ -180,7 +185,7 @@ function describePrecedence(test: ContractCase): void {
       expect(await world.outcome(session, everything)).toBe("revoked");
     });
 
-    test("the absolute deadline comes before the idle one", async (world) => {
+    test('a session past both its deadlines validates as "expired-absolute"', async (world) => {
       const session = await createWeak(world);
 
       await world.at(20_000);
@@ -188,7 +193,7 @@ function describePrecedence(test: ContractCase): void {
       expect(await world.outcome(session, everything)).toBe("expired-absolute");
     });
 
-    test("expired comes before a retired token", async (world) => {
+    test('a retired token of an expired session validates as expired rather than "rotated"', async (world) => {
       const session = await createWeak(world);
 
       await world.at(10_000);
@@ -196,11 +201,11 @@ function describePrecedence(test: ContractCase): void {
       expect(await world.outcome(session, everything)).toBe("expired-idle");
     });
 
-    test("a retired token comes before binding", async (world) => {
+    test('a retired token from the wrong device validates as "rotated" rather than "binding-mismatch"', async (world) => {
       expect(await world.outcome(await createWeak(world), everything)).toBe("rotated");
     });
 
-    test("binding comes before requirements, and level before age", async (world) => {
+    test("validation checks the device binding, then the assurance level, then the authentication age", async (world) => {
       const session = await world.create({
         policy: { binding: { ipAddress: "off", userAgent: "off", deviceId: "enforce" } },
       });
@@ -214,13 +219,13 @@ function describePrecedence(test: ContractCase): void {
 }
 
 function describeDeadlines(test: ContractCase): void {
-  describe("a deadline", () => {
+  describe("session deadlines", () => {
     for (const [offsetMs, outcome] of [
       [-1, "valid"],
       [0, "expired-idle"],
       [1, "expired-idle"],
     ] as const) {
-      test(`of idleness, ${offsetMs} ms from it, answers ${outcome} (S-07)`, async (world) => {
+      test(`a validation at ${offsetMs} ms from the idle deadline returns "${outcome}" (S-07)`, async (world) => {
         const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
 
         await world.at(60_000 + offsetMs);
@@ -234,7 +239,7 @@ function describeDeadlines(test: ContractCase): void {
       [0, "expired-absolute"],
       [1, "expired-absolute"],
     ] as const) {
-      test(`that is absolute, ${offsetMs} ms from it, answers ${outcome} (S-07)`, async (world) => {
+      test(`a validation at ${offsetMs} ms from the absolute deadline returns "${outcome}" (S-07)`, async (world) => {
         const session = await world.create({
           policy: { idleTimeoutMs: 0, absoluteTimeoutMs: 60_000 },
         });
@@ -245,7 +250,7 @@ function describeDeadlines(test: ContractCase): void {
       });
     }
 
-    test("that has passed says when, and gives no reason", async (world) => {
+    test("an expired session reports its deadline as the end time, with no revocation reason", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       await world.at(90_000);
 
@@ -263,7 +268,7 @@ function describeDeadlines(test: ContractCase): void {
       });
     });
 
-    test("moves with a use only where it is the idle one (S-07)", async (world) => {
+    test("activity extends the idle deadline but not the absolute deadline (S-07)", async (world) => {
       const session = await world.create({
         policy: { idleTimeoutMs: 60_000, absoluteTimeoutMs: 100_000 },
       });
@@ -279,7 +284,7 @@ function describeDeadlines(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("expired-absolute");
     });
 
-    test("of idleness does not exist where the timeout is zero", async (world) => {
+    test("an idle timeout of 0 disables idle expiry", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 0 } });
 
       await world.at(12 * 3_600_000 - 1);
@@ -287,7 +292,7 @@ function describeDeadlines(test: ContractCase): void {
       expect(await world.outcome(session)).toBe("valid");
     });
 
-    test("that has passed is not undone by a use", async (world) => {
+    test("activity after the idle deadline does not revive the session", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       await world.at(60_000);
 
@@ -299,12 +304,12 @@ function describeDeadlines(test: ContractCase): void {
 }
 
 function describeTouching(test: ContractCase): void {
-  describe("a use", () => {
+  describe("recording activity during validation", () => {
     for (const [name, policy, dueMs] of [
       ["the touch interval", { touchIntervalMs: 10_000, idleTimeoutMs: 60_000 }, 10_000],
       ["a quarter of the idle timeout", { touchIntervalMs: 60_000, idleTimeoutMs: 60_000 }, 15_000],
       [
-        "the touch interval without idle timeout",
+        "the touch interval (with no idle timeout)",
         { touchIntervalMs: 10_000, idleTimeoutMs: 0 },
         10_000,
       ],
@@ -314,7 +319,7 @@ function describeTouching(test: ContractCase): void {
         [0, true],
         [1, true],
       ] as const) {
-        test(`is ${written ? "" : "not "}written ${offsetMs} ms from ${name}`, async (world) => {
+        test(`a validation ${written ? "records" : "does not record"} activity at ${offsetMs} ms from the end of ${name}`, async (world) => {
           const session = await world.create({ policy });
           await world.at(dueMs + offsetMs);
 
@@ -329,7 +334,7 @@ function describeTouching(test: ContractCase): void {
       }
     }
 
-    test("is not written by a peek", async (world) => {
+    test("a validation in peek mode records no activity", async (world) => {
       const session = await world.create();
       await world.at(120_000);
 
@@ -338,7 +343,7 @@ function describeTouching(test: ContractCase): void {
       expect((await world.store.sessions.read(session.sessionId))?.lastSeenAtMs).toBe(START_MS);
     });
 
-    test("is not written where the outcome is a refusal", async (world) => {
+    test("a rejected validation records no activity", async (world) => {
       const session = await world.create();
       await world.at(120_000);
 
@@ -351,7 +356,7 @@ function describeTouching(test: ContractCase): void {
       expect((await world.store.sessions.read(session.sessionId))?.lastSeenAtMs).toBe(START_MS);
     });
 
-    test("changes neither version nor log", async (world) => {
+    test("recording activity does not change the session's version or log an event", async (world) => {
       const session = await world.create();
       await world.at(120_000);
 
@@ -380,9 +385,9 @@ function describeBinding(test: ContractCase): void {
     return await world.create({ policy: { binding } });
   }
 
-  describe("a binding", () => {
+  describe("device binding", () => {
     for (const [field, name] of fields) {
-      test(`of ${name} that is off is not compared`, async (world) => {
+      test(`a different ${name} is ignored if its binding mode is "off"`, async (world) => {
         const session = await createBound(world, field, "off");
 
         expect(
@@ -390,7 +395,7 @@ function describeBinding(test: ContractCase): void {
         ).toMatchObject({ outcome: "valid", bindingWarnings: [] });
       });
 
-      test(`of ${name} that warns lets the session live and names it`, async (world) => {
+      test(`a different ${name} is accepted with a warning if its binding mode is "warn"`, async (world) => {
         const session = await createBound(world, field, "warn");
 
         expect(
@@ -402,7 +407,7 @@ function describeBinding(test: ContractCase): void {
         });
       });
 
-      test(`of ${name} that is enforced refuses what differs or is missing`, async (world) => {
+      test(`a different or missing ${name} is rejected if its binding mode is "enforce"`, async (world) => {
         const session = await createBound(world, field, "enforce");
 
         expect(await world.outcome(session, { binding: known })).toBe("valid");
@@ -415,7 +420,7 @@ function describeBinding(test: ContractCase): void {
       });
     }
 
-    test("of an address compares addresses, however they are written", async (world) => {
+    test("IP binding treats different notations of the same address as equal", async (world) => {
       const binding = { ipAddress: "enforce", userAgent: "off", deviceId: "off" } as const;
       const session = await world.create({
         device: { id: "", ipAddress: "::FFFF:192.0.2.7", userAgent: "" },
@@ -431,7 +436,7 @@ function describeBinding(test: ContractCase): void {
       expect(await from("nowhere")).toBe("binding-mismatch");
     });
 
-    test("of an address compares the bits that its policy names", async (world) => {
+    test("IP binding compares only the prefix length that the policy sets", async (world) => {
       const modes = { ipAddress: "enforce", userAgent: "off", deviceId: "off" } as const;
       const binding = { ...modes, ipPrefixV4: 24, ipPrefixV6: 64 };
       async function outcome(made: string, ipAddress: string): Promise<string> {
@@ -446,7 +451,7 @@ function describeBinding(test: ContractCase): void {
       expect(await outcome("2001:db8::7", "2001:db8:0:1::7")).toBe("binding-mismatch");
     });
 
-    test("that is enforced refuses what the session does not know either", async (world) => {
+    test("an enforced device id binding rejects every device if the session has no device id", async (world) => {
       const session = await world.create({
         device: { id: "", ipAddress: "", userAgent: "" },
         policy: { binding: { ipAddress: "off", userAgent: "off", deviceId: "enforce" } },
@@ -458,7 +463,7 @@ function describeBinding(test: ContractCase): void {
       expect(await world.outcome(session, { binding: known })).toBe("binding-mismatch");
     });
 
-    test("is not compared where the request presents none", async (world) => {
+    test("an enforced binding is skipped if the validation request has no binding at all", async (world) => {
       const session = await createBound(world, "deviceId", "enforce");
 
       expect(await world.outcome(session, { binding: undefined })).toBe("valid");
@@ -467,8 +472,8 @@ function describeBinding(test: ContractCase): void {
 }
 
 function describeRequirements(test: ContractCase): void {
-  describe("requirements", () => {
-    test("know an authentication at the first instant there is", async (world) => {
+  describe("authentication requirements", () => {
+    test("an authentication time before 1970 is clamped to 0 rather than treated as unknown", async (world) => {
       const session = await world.create({
         checked: { aal: 0, amr: [], authenticationAgeMs: START_MS + 1 },
       });
@@ -476,7 +481,7 @@ function describeRequirements(test: ContractCase): void {
       expect(await world.validate(session)).toMatchObject({ authenticatedAtMs: 0 });
     });
 
-    test("are a pure AND in which an unknown fact does not hold, S-11", async (world) => {
+    test("all authentication requirements must hold, and missing session data fails them, S-11", async (world) => {
       const sessions = [];
       for (const aal of [0, 1, 2]) {
         for (const amr of [[], ["pwd"], ["pwd", "otp"]]) {
@@ -522,7 +527,7 @@ function describeRequirements(test: ContractCase): void {
       [0, "valid"],
       [1, "authentication-too-old"],
     ] as const) {
-      test(`of age, ${offsetMs} ms from the greatest, answer ${outcome}`, async (world) => {
+      test(`a validation at ${offsetMs} ms from the maximum authentication age returns "${outcome}"`, async (world) => {
         const session = await world.create({
           checked: { aal: 0, amr: [], authenticationAgeMs: 0 },
         });

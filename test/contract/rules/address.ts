@@ -2,7 +2,9 @@ import { isSameAddress } from "#server/session/rules/address.js";
 
 import { type Row, rule } from "./rule.js";
 
-/** Two addresses as they are written, and the bits that are compared; none given: all. */
+/**
+ * Two address strings and the prefix lengths to compare. Without a prefix, all bits are compared.
+ */
 interface Pair {
   readonly one: string;
   readonly other: string;
@@ -15,10 +17,14 @@ function pair(one: string, other: string, prefixes: Pick<Pair, "v4" | "v6"> = {}
 }
 
 function written(one: string, other: string, answer: "same" | "other"): Row<Pair, string> {
-  return [`${one} and ${other}`, pair(one, other), answer];
+  return [
+    `"${one}" ${answer === "same" ? "matches" : "does not match"} "${other}" as an IP address`,
+    pair(one, other),
+    answer,
+  ];
 }
 
-/** The rows that the authority's two languages and the SDK have to answer alike. */
+/** The cases on which the TypeScript rule, the Lua rule and the SDK must all agree. */
 export const ADDRESS_ROWS: readonly Row<Pair, string>[] = [
   written("203.0.113.7", "203.0.113.7", "same"),
   written("203.0.113.7", "203.0.113.8", "other"),
@@ -39,7 +45,7 @@ export const ADDRESS_ROWS: readonly Row<Pair, string>[] = [
   written("fe80::1%eth0", "fe80::1", "same"),
   written("fe80::1%eth0", "FE80::1%en1", "same"),
   written("fe80::1%eth0", "fe80::2%eth0", "other"),
-  // Text that is no address.
+  // Strings that are not valid addresses.
   written("unknown", "unknown", "same"),
   written("unknown", "Unknown", "other"),
   written("203.0.113.07", "203.0.113.7", "other"),
@@ -49,7 +55,7 @@ export const ADDRESS_ROWS: readonly Row<Pair, string>[] = [
   written("203.0.113.7%eth0", "203.0.113.7", "other"),
   written("[2001:db8::1]", "2001:db8::1", "other"),
   written("fe80::1%", "fe80::1", "other"),
-  // No address is longer than 64 characters, whatever is in its zone.
+  // A string longer than 64 characters is not an address, even if the excess is in its zone.
   written(`fe80::1%${"a".repeat(56)}`, "fe80::1", "same"),
   written(`fe80::1%${"a".repeat(57)}`, "fe80::1", "other"),
   written("1::2::3", "1:0:0:2::3", "other"),
@@ -61,27 +67,87 @@ export const ADDRESS_ROWS: readonly Row<Pair, string>[] = [
   written(":::", "::", "other"),
   written("x", "::", "other"),
   written("::ffff:203.0.113.7.1", "203.0.113.7", "other"),
-  // The prefix of each family.
-  ["the last bit of a /24", pair("203.0.113.7", "203.0.113.250", { v4: 24 }), "same"],
-  ["the bit before a /24", pair("203.0.113.7", "203.0.112.7", { v4: 24 }), "other"],
-  ["the bit in a /25", pair("203.0.113.7", "203.0.113.135", { v4: 25 }), "other"],
-  ["the bit after a /1", pair("0.0.0.0", "127.255.255.255", { v4: 1 }), "same"],
-  ["the bit of a /1", pair("0.0.0.0", "128.0.0.0", { v4: 1 }), "other"],
-  ["a /32", pair("203.0.113.7", "203.0.113.6", { v4: 32 }), "other"],
-  ["a /24, mapped", pair("::ffff:203.0.113.7", "203.0.113.9", { v4: 24, v6: 128 }), "same"],
-  ["a /64", pair("2001:db8:1:2::1", "2001:db8:1:2:ffff::9", { v6: 64 }), "same"],
-  ["the bit before a /64", pair("2001:db8:1:2::1", "2001:db8:1:3::1", { v6: 64 }), "other"],
-  ["a /56", pair("2001:db8:1:200::1", "2001:db8:1:2ff::1", { v6: 56 }), "same"],
-  ["the bit before a /56", pair("2001:db8:1:200::1", "2001:db8:1:300::1", { v6: 56 }), "other"],
-  ["a /128", pair("2001:db8::1", "2001:db8::0", { v6: 128 }), "other"],
-  ["the other family's prefix", pair("203.0.113.7", "203.0.113.8", { v6: 1 }), "other"],
-  ["two families under short prefixes", pair("::1", "0.0.0.1", { v4: 1, v6: 1 }), "other"],
-  ["text under short prefixes", pair("x", "y", { v4: 1, v6: 1 }), "other"],
+  // Prefix lengths for IPv4 and IPv6.
+  [
+    "IPv4 addresses in the same /24 match",
+    pair("203.0.113.7", "203.0.113.250", { v4: 24 }),
+    "same",
+  ],
+  [
+    "IPv4 addresses that differ in bit 24 do not match under a /24 prefix",
+    pair("203.0.113.7", "203.0.112.7", { v4: 24 }),
+    "other",
+  ],
+  [
+    "IPv4 addresses that differ in bit 25 do not match under a /25 prefix",
+    pair("203.0.113.7", "203.0.113.135", { v4: 25 }),
+    "other",
+  ],
+  [
+    "IPv4 addresses with the same first bit match under a /1 prefix",
+    pair("0.0.0.0", "127.255.255.255", { v4: 1 }),
+    "same",
+  ],
+  [
+    "IPv4 addresses with different first bits do not match under a /1 prefix",
+    pair("0.0.0.0", "128.0.0.0", { v4: 1 }),
+    "other",
+  ],
+  [
+    "IPv4 addresses that differ in the last bit do not match under a /32 prefix",
+    pair("203.0.113.7", "203.0.113.6", { v4: 32 }),
+    "other",
+  ],
+  [
+    "an IPv4-mapped IPv6 address is compared with the IPv4 prefix length",
+    pair("::ffff:203.0.113.7", "203.0.113.9", { v4: 24, v6: 128 }),
+    "same",
+  ],
+  [
+    "IPv6 addresses in the same /64 match",
+    pair("2001:db8:1:2::1", "2001:db8:1:2:ffff::9", { v6: 64 }),
+    "same",
+  ],
+  [
+    "IPv6 addresses that differ in bit 64 do not match under a /64 prefix",
+    pair("2001:db8:1:2::1", "2001:db8:1:3::1", { v6: 64 }),
+    "other",
+  ],
+  [
+    "IPv6 addresses in the same /56 match",
+    pair("2001:db8:1:200::1", "2001:db8:1:2ff::1", { v6: 56 }),
+    "same",
+  ],
+  [
+    "IPv6 addresses that differ in bit 56 do not match under a /56 prefix",
+    pair("2001:db8:1:200::1", "2001:db8:1:300::1", { v6: 56 }),
+    "other",
+  ],
+  [
+    "IPv6 addresses that differ in the last bit do not match under a /128 prefix",
+    pair("2001:db8::1", "2001:db8::0", { v6: 128 }),
+    "other",
+  ],
+  [
+    "the IPv6 prefix length does not apply to IPv4 addresses",
+    pair("203.0.113.7", "203.0.113.8", { v6: 1 }),
+    "other",
+  ],
+  [
+    "an IPv4 and an IPv6 address do not match, even under /1 prefixes",
+    pair("::1", "0.0.0.1", { v4: 1, v6: 1 }),
+    "other",
+  ],
+  [
+    "different non-address strings do not match, even under /1 prefixes",
+    pair("x", "y", { v4: 1, v6: 1 }),
+    "other",
+  ],
 ];
 
-/** The comparison of the address that a token came from with the session's. */
+/** Compares a request's IP address with the session's. */
 export const ADDRESS = rule({
-  title: "the addresses",
+  title: "IP address comparison",
   stem: "address",
   rows: ADDRESS_ROWS,
   typescript: ({ one, other, v4 = 0, v6 = 0 }) =>

@@ -24,7 +24,7 @@ const HOME: BindingPresented = {
 const AWAY: BindingPresented = { ipAddress: "198.51.100.1", userAgent: "Safari", deviceId: "" };
 const NOTHING: BindingPresented = { ipAddress: "", userAgent: "", deviceId: "" };
 
-/** The modes of address, agent and device. */
+/** Builds the binding modes for the IP address, the user agent and the device id. */
 function modes(
   ipAddress: BindingMode,
   userAgent: BindingMode,
@@ -38,27 +38,43 @@ const WARN = modes("warn", "warn", "warn");
 const ENFORCE = modes("enforce", "enforce", "enforce");
 
 const bindingRows: readonly Row<Comparison, string>[] = [
-  ["the same is fine, left off", { presented: HOME, device: DEVICE, modes: OFF }, "fine"],
-  ["the same is fine where it warns", { presented: HOME, device: DEVICE, modes: WARN }, "fine"],
-  ["the same is fine, enforced", { presented: HOME, device: DEVICE, modes: ENFORCE }, "fine"],
-  ["another is fine, left off", { presented: AWAY, device: DEVICE, modes: OFF }, "fine"],
   [
-    "every other field is warned of",
+    "the same device is accepted when binding is off",
+    { presented: HOME, device: DEVICE, modes: OFF },
+    "fine",
+  ],
+  [
+    "the same device is accepted without warnings in warn mode",
+    { presented: HOME, device: DEVICE, modes: WARN },
+    "fine",
+  ],
+  [
+    "the same device is accepted in enforce mode",
+    { presented: HOME, device: DEVICE, modes: ENFORCE },
+    "fine",
+  ],
+  [
+    "a different device is accepted when binding is off",
+    { presented: AWAY, device: DEVICE, modes: OFF },
+    "fine",
+  ],
+  [
+    "warn mode reports all three device fields if all differ",
     { presented: AWAY, device: DEVICE, modes: WARN },
     "fine ip_address user_agent device_id",
   ],
   [
-    "one other field is warned of",
+    "warn mode reports only the device field that differs",
     { presented: { ...HOME, userAgent: "Safari" }, device: DEVICE, modes: WARN },
     "fine user_agent",
   ],
   [
-    "one enforced field refuses, beside others that warn",
+    "one enforced device field rejects the request while the other fields only warn",
     { presented: AWAY, device: DEVICE, modes: modes("warn", "warn", "enforce") },
     "refused ip_address user_agent",
   ],
   [
-    "another address refuses",
+    "a different IP address is rejected in enforce mode",
     {
       presented: { ...HOME, ipAddress: "192.0.2.8" },
       device: DEVICE,
@@ -67,7 +83,7 @@ const bindingRows: readonly Row<Comparison, string>[] = [
     "refused",
   ],
   [
-    "another agent refuses",
+    "a different user agent is rejected in enforce mode",
     {
       presented: { ...HOME, userAgent: "Safari" },
       device: DEVICE,
@@ -76,25 +92,25 @@ const bindingRows: readonly Row<Comparison, string>[] = [
     "refused",
   ],
   [
-    "two unknowns are not the same, S-11",
+    "device fields that are empty on both sides are rejected in enforce mode, S-11",
     { presented: NOTHING, device: UNKNOWN_DEVICE, modes: ENFORCE },
     "refused",
   ],
   [
-    "two unknowns are the same in no field, S-11",
+    "device fields that are empty on both sides each cause a warning in warn mode, S-11",
     { presented: NOTHING, device: UNKNOWN_DEVICE, modes: WARN },
     "fine ip_address user_agent device_id",
   ],
   [
-    "an unknown device is no match, S-11",
+    "a session without device details rejects any device in enforce mode, S-11",
     { presented: HOME, device: UNKNOWN_DEVICE, modes: ENFORCE },
     "refused",
   ],
 ];
 
-/** The comparison of a presented device with the session's. */
+/** Compares the device that presented a token with the session's device. */
 export const BINDING = rule({
-  title: "a binding:",
+  title: "device binding",
   stem: "checks",
   after: ["address"],
   rows: bindingRows,
@@ -142,36 +158,61 @@ function ask(asked: Partial<RequestedRequirements>, facts = FACTS, nowMs = 5_000
 }
 
 const requirementRows: readonly Row<Demand, string>[] = [
-  ["nothing, of a session that knows nothing", ask({}, NO_FACTS), "hold"],
-  ["a lower level", ask({ minAal: 1 }), "hold"],
-  ["the very level", ask({ minAal: 2 }), "hold"],
-  ["a higher level", ask({ minAal: 3 }), "insufficient-aal"],
-  ["a level, of a session that knows none", ask({ minAal: 1 }, NO_FACTS), "insufficient-aal"],
-  ["a method that was used", ask({ requiredAmr: ["otp"] }), "hold"],
-  ["all methods that were used", ask({ requiredAmr: ["otp", "pwd"] }), "hold"],
-  ["one method more than were used", ask({ requiredAmr: ["otp", "hwk"] }), "insufficient-aal"],
+  ["a session without authentication data passes empty requirements", ask({}, NO_FACTS), "hold"],
+  ["a session above the minimum assurance level passes", ask({ minAal: 1 }), "hold"],
+  ["a session exactly at the minimum assurance level passes", ask({ minAal: 2 }), "hold"],
+  ["a session below the minimum assurance level fails", ask({ minAal: 3 }), "insufficient-aal"],
   [
-    "a method, of a session that knows none",
+    "a session without an assurance level fails a minimum level",
+    ask({ minAal: 1 }, NO_FACTS),
+    "insufficient-aal",
+  ],
+  [
+    "a session that used the required authentication method passes",
+    ask({ requiredAmr: ["otp"] }),
+    "hold",
+  ],
+  [
+    "a session that used all required authentication methods passes",
+    ask({ requiredAmr: ["otp", "pwd"] }),
+    "hold",
+  ],
+  [
+    "a session that lacks one of the required authentication methods fails",
+    ask({ requiredAmr: ["otp", "hwk"] }),
+    "insufficient-aal",
+  ],
+  [
+    "a session without authentication methods fails a required method",
     ask({ requiredAmr: ["otp"] }, NO_FACTS),
     "insufficient-aal",
   ],
-  ...around("the greatest age", (offset) => ask({ maxAuthAgeMs: 4_000 }, FACTS, 5_000 + offset), [
-    "hold",
-    "hold",
-    "authentication-too-old",
-  ]),
+  ...around(
+    (when, result) =>
+      `${when} the maximum authentication age, a session ${result === "hold" ? "passes" : "fails"}`,
+    (offset) => ask({ maxAuthAgeMs: 4_000 }, FACTS, 5_000 + offset),
+    ["hold", "hold", "authentication-too-old"],
+  ),
   [
-    "an age, of a session that knows no instant, S-11",
+    "a session without an authentication time fails any maximum age, S-11",
     ask({ maxAuthAgeMs: 1_000_000 }, { ...FACTS, authenticatedAtMs: undefined }),
     "authentication-too-old",
   ],
-  ["level before age", ask({ minAal: 3, maxAuthAgeMs: 0 }), "insufficient-aal"],
-  ["methods before age", ask({ requiredAmr: ["hwk"], maxAuthAgeMs: 0 }), "insufficient-aal"],
+  [
+    "a low assurance level is reported before an old authentication",
+    ask({ minAal: 3, maxAuthAgeMs: 0 }),
+    "insufficient-aal",
+  ],
+  [
+    "a missing authentication method is reported before an old authentication",
+    ask({ requiredAmr: ["hwk"], maxAuthAgeMs: 0 }),
+    "insufficient-aal",
+  ],
 ];
 
-/** The requirements of a request. */
+/** Checks a session against a request's authentication requirements. */
 export const REQUIREMENTS = rule({
-  title: "requirements of",
+  title: "authentication requirements",
   stem: "checks",
   rows: requirementRows,
   typescript: ({ asked, facts, nowMs }) => evaluateRequirements(asked, facts, nowMs) ?? "hold",

@@ -3,7 +3,9 @@ import { type Cutoff, firstCutoff, strongerCutoff } from "#server/session/rules/
 
 import { around, type Row, rule } from "./rule.js";
 
-/** A generation as production has it: Lua writes it as 1.764e+15 where it is not told otherwise. */
+/**
+ * A realistic generation number. It is large enough that Lua formats it as 1.764e+15 by default.
+ */
 const GENERATION = 1_764_000_000_000_000;
 const END = { reason: "admin", atMs: 0, initiatingEntity: "admin", reasonUser: "" } as const;
 
@@ -13,7 +15,7 @@ interface GivenCutoff {
   readonly createdBeforeMs?: number;
 }
 
-/** The cutoff in a field of the head, as `revoke_scope` writes it. */
+/** Lua code that encodes a cutoff as `revoke_scope` stores it in the partition's head hash. */
 const FIELD = `
   local function field(c)
     local instant = c.createdBeforeMs and text(c.createdBeforeMs) or '-'
@@ -32,10 +34,10 @@ function revisionOf(place: { readonly generation: number; readonly sequence: num
 interface CoveredSession {
   readonly generation: number;
   readonly sequence: number;
-  /** The sequence at which it was issued before a cutoff spared it; absent if none did. */
+  /** The session's original issue sequence, if a cutoff has since exempted and reissued it. */
   readonly first?: number;
   readonly createdAtMs: number;
-  /** By the field of the head that holds it. TypeScript looks at them all. */
+  /** The cutoffs, keyed by their field in the head hash. The TypeScript rule checks all of them. */
   readonly cutoffs: Readonly<Record<string, GivenCutoff>>;
 }
 
@@ -51,31 +53,52 @@ const BEFORE_1000 = {
 const BY_5 = `${GENERATION}-5`;
 
 const coveredRows: readonly Row<CoveredSession, string>[] = [
-  ["there is none", issued(4, {}), "none"],
-  ["its revision is after the session's", issued(4, AT_5), BY_5],
-  ["its revision is the session's own", issued(5, AT_5), "none"],
-  ["its revision is before the session's", issued(6, AT_5), "none"],
-  ["it spared the session", { ...issued(5, OF_SUBJECT_AT_5), first: 4 }, "none"],
-  ["it is of all, and another one spared the session", { ...issued(6, AT_5), first: 4 }, BY_5],
+  ["a session is not revoked if there is no cutoff", issued(4, {}), "none"],
+  ["a cutoff revokes a session issued at an earlier revision", issued(4, AT_5), BY_5],
   [
-    "it is of all, and the session was spared at a place after it",
+    "a cutoff does not revoke a session issued at the cutoff's own revision",
+    issued(5, AT_5),
+    "none",
+  ],
+  ["a cutoff does not revoke a session issued at a later revision", issued(6, AT_5), "none"],
+  [
+    "a subject cutoff does not revoke the session that it exempted",
+    { ...issued(5, OF_SUBJECT_AT_5), first: 4 },
+    "none",
+  ],
+  [
+    "a global cutoff revokes an older session even if a later subject cutoff exempted it",
+    { ...issued(6, AT_5), first: 4 },
+    BY_5,
+  ],
+  [
+    "a global cutoff does not revoke an exempted session first issued at the cutoff's revision",
     { ...issued(7, AT_5), first: 5 },
     "none",
   ],
-  ["its generation is later", { ...issued(900, AT_5), generation: GENERATION - 1 }, BY_5],
-  ["its generation is earlier", { ...issued(0, AT_5), generation: GENERATION + 1 }, "none"],
+  [
+    "a cutoff revokes a session from an earlier log generation",
+    { ...issued(900, AT_5), generation: GENERATION - 1 },
+    BY_5,
+  ],
+  [
+    "a cutoff does not revoke a session from a later log generation",
+    { ...issued(0, AT_5), generation: GENERATION + 1 },
+    "none",
+  ],
   ...around(
-    "its instant, the session was created",
+    (when, found) =>
+      `a session created ${when} a cutoff's createdBefore time is ${found === "none" ? "not revoked" : "revoked"}`,
     (offset) => ({ ...issued(4, BEFORE_1000), createdAtMs: 1_000 + offset }),
     [BY_5, "none", "none"],
   ),
   [
-    "its instant decides alone",
+    "a createdBefore cutoff revokes by creation time, regardless of the session's revision",
     { ...issued(0, BEFORE_1000), generation: GENERATION + 1, createdAtMs: 999 },
     BY_5,
   ],
   [
-    "several cover the session: the first",
+    "the earliest cutoff is reported if several cover the session",
     issued(4, {
       "cut:a": { generation: GENERATION, sequence: 7 },
       "cut:t:T": { generation: GENERATION, sequence: 6 },
@@ -84,7 +107,7 @@ const coveredRows: readonly Row<CoveredSession, string>[] = [
     `${GENERATION}-6`,
   ],
   [
-    "one covers the session and an earlier one does not",
+    "an earlier cutoff that does not cover the session is skipped for one that does",
     issued(5, {
       "cut:a": { generation: GENERATION, sequence: 5 },
       "cut:s:S": { generation: GENERATION, sequence: 8 },
@@ -93,9 +116,9 @@ const coveredRows: readonly Row<CoveredSession, string>[] = [
   ],
 ];
 
-/** The cutoff that ended a session. */
+/** Finds the cutoff (group revocation) that revoked a session. */
 export const FIRST_CUTOFF = rule({
-  title: "the cutoff of a session, where",
+  title: "which cutoff (group revocation) revokes a session",
   stem: "cutoff",
   rows: coveredRows,
   typescript: ({ cutoffs, createdAtMs, first = Infinity, ...place }) => {
@@ -139,23 +162,48 @@ function byInstant(createdBeforeMs: number, sequence: number): Rivals {
 }
 
 const strongerRows: readonly Row<Rivals, "added" | "existing">[] = [
-  ["the only one", { added: { generation: GENERATION, sequence: 1 } }, "added"],
-  ["of an earlier revision", byRevision(4), "existing"],
-  ["of the same revision", byRevision(5), "existing"],
-  ["of a later revision", byRevision(6), "added"],
-  ["of a later generation", byRevision(0, GENERATION + 1), "added"],
-  ["of an earlier generation", byRevision(900, GENERATION - 1), "existing"],
-  ...around("the instant of the other", (offset) => byInstant(1_000 + offset, 4), [
-    "existing",
-    "existing",
+  [
+    "a new cutoff is stored if the scope has none",
+    { added: { generation: GENERATION, sequence: 1 } },
     "added",
-  ] as const),
-  ["of an earlier instant and a later revision", byInstant(999, 6), "existing"],
+  ],
+  [
+    "a new cutoff with an earlier revision does not replace the stored one",
+    byRevision(4),
+    "existing",
+  ],
+  [
+    "a new cutoff with the same revision does not replace the stored one",
+    byRevision(5),
+    "existing",
+  ],
+  ["a new cutoff with a later revision replaces the stored one", byRevision(6), "added"],
+  [
+    "a new cutoff from a later log generation replaces the stored one",
+    byRevision(0, GENERATION + 1),
+    "added",
+  ],
+  [
+    "a new cutoff from an earlier log generation does not replace the stored one",
+    byRevision(900, GENERATION - 1),
+    "existing",
+  ],
+  ...around(
+    (when, kept) =>
+      `the ${kept} cutoff is kept if the added one's createdBefore is ${when} the existing one's`,
+    (offset) => byInstant(1_000 + offset, 4),
+    ["existing", "existing", "added"] as const,
+  ),
+  [
+    "a new cutoff with an earlier createdBefore time loses, even with a later revision",
+    byInstant(999, 6),
+    "existing",
+  ],
 ];
 
-/** The cutoff that a scope keeps of two. */
+/** Decides which of two cutoffs for the same scope is stored. */
 export const STRONGER_CUTOFF = rule({
-  title: "an added cutoff",
+  title: "which of two cutoffs (group revocations) for one scope is kept",
   stem: "cutoff",
   rows: strongerRows,
   typescript: ({ existing, added }) => {

@@ -26,32 +26,37 @@ const IDLE = "expired-idle at 61000";
 const ABSOLUTE = "expired-absolute at 100000";
 
 const expiryRows: readonly Row<Lifetime & { readonly nowMs: number }, string>[] = [
-  ...around("the idle deadline", (offset) => ({ ...LIFETIME, nowMs: 61_000 + offset }), [
-    "live",
-    IDLE,
-    IDLE,
-  ]),
-  ...around("the absolute deadline", (offset) => ({ ...LIFETIME, nowMs: 100_000 + offset }), [
-    IDLE,
-    ABSOLUTE,
-    ABSOLUTE,
-  ]),
-  ...around("both deadlines together", (offset) => ({ ...TOGETHER, nowMs: 100_000 + offset }), [
-    "live",
-    ABSOLUTE,
-    ABSOLUTE,
-  ]),
   ...around(
-    "the absolute deadline, without an idle timeout",
+    (when, state) => `a session checked ${when} its idle deadline is ${state}`,
+    (offset) => ({ ...LIFETIME, nowMs: 61_000 + offset }),
+    ["live", IDLE, IDLE],
+  ),
+  ...around(
+    (when, state) => `a session checked ${when} its absolute deadline is ${state}`,
+    (offset) => ({ ...LIFETIME, nowMs: 100_000 + offset }),
+    [IDLE, ABSOLUTE, ABSOLUTE],
+  ),
+  ...around(
+    (when, state) => `a session checked ${when} two coinciding deadlines is ${state}`,
+    (offset) => ({ ...TOGETHER, nowMs: 100_000 + offset }),
+    ["live", ABSOLUTE, ABSOLUTE],
+  ),
+  ...around(
+    (when, state) =>
+      `a session without an idle timeout is ${state} if checked ${when} its deadline`,
     (offset) => ({ ...ENDLESS, nowMs: 100_000 + offset }),
     ["live", ABSOLUTE, ABSOLUTE],
   ),
-  ["long after both", { ...LIFETIME, nowMs: 700_000 }, ABSOLUTE],
+  [
+    "a session long past both deadlines is reported as expired at its absolute deadline",
+    { ...LIFETIME, nowMs: 700_000 },
+    ABSOLUTE,
+  ],
 ];
 
-/** The end of a session by a deadline. */
+/** Decides whether a session has expired, and at which deadline. */
 export const EXPIRY = rule({
-  title: "an expiry",
+  title: "session expiry",
   stem: "liveness",
   rows: expiryRows,
   typescript: ({ nowMs, ...lifetime }) => {
@@ -65,14 +70,18 @@ export const EXPIRY = rule({
 });
 
 const deadlineRows: readonly Row<Lifetime, number>[] = [
-  ["of idleness, where it is first", LIFETIME, 61_000],
-  ["of the whole life, where it is first", { ...LIFETIME, absoluteDeadlineMs: 60_999 }, 60_999],
-  ["of the whole life, without an idle timeout", ENDLESS, 100_000],
+  ["the next deadline is the idle deadline if that comes first", LIFETIME, 61_000],
+  [
+    "the next deadline is the absolute deadline if that comes first",
+    { ...LIFETIME, absoluteDeadlineMs: 60_999 },
+    60_999,
+  ],
+  ["the next deadline is the absolute deadline if there is no idle timeout", ENDLESS, 100_000],
 ];
 
-/** The instant at which something can next happen to a session. */
+/** Computes the earliest time at which a session can expire. */
 export const NEXT_DEADLINE = rule({
-  title: "the next deadline is that",
+  title: "a session's next deadline",
   stem: "liveness",
   rows: deadlineRows,
   typescript: nextDeadlineMs,
@@ -82,37 +91,41 @@ export const NEXT_DEADLINE = rule({
 
 type Use = Parameters<typeof isTouchDue>[0] & { readonly usedAtMs: number };
 
-/** A use of a session that was used before at 1,000. */
+/** Builds activity at `usedAtMs` for a session that was last used at 1,000 ms. */
 function use(touchIntervalMs: number, idleTimeoutMs: number, usedAtMs: number): Use {
   return { ...LIFETIME, touchIntervalMs, idleTimeoutMs, usedAtMs };
 }
 
 const touchRows: readonly Row<Use, boolean>[] = [
-  ...around("the touch interval", (offset) => use(10_000, 60_000, 11_000 + offset), [
-    false,
-    true,
-    true,
-  ]),
-  ...around("a quarter of the idle timeout", (offset) => use(60_000, 60_000, 16_000 + offset), [
-    false,
-    true,
-    true,
-  ]),
-  ...around("the interval, without an idle timeout", (offset) => use(60_000, 0, 61_000 + offset), [
-    false,
-    true,
-    true,
-  ]),
-  ...around("the last use, without an interval", (offset) => use(0, 60_000, 1_000 + offset), [
-    false,
-    false,
-    true,
-  ]),
+  ...around(
+    (when, isDue) =>
+      `activity ${when} the end of the touch interval is ${isDue ? "recorded" : "not recorded"}`,
+    (offset) => use(10_000, 60_000, 11_000 + offset),
+    [false, true, true],
+  ),
+  ...around(
+    (when, isDue) =>
+      `activity ${when} a quarter of the idle timeout is ${isDue ? "recorded" : "not recorded"}`,
+    (offset) => use(60_000, 60_000, 16_000 + offset),
+    [false, true, true],
+  ),
+  ...around(
+    (when, isDue) =>
+      `activity ${when} the end of the touch interval, with no idle timeout, is ${isDue ? "recorded" : "not recorded"}`,
+    (offset) => use(60_000, 0, 61_000 + offset),
+    [false, true, true],
+  ),
+  ...around(
+    (when, isDue) =>
+      `activity ${when} the last activity, with a touch interval of 0, is ${isDue ? "recorded" : "not recorded"}`,
+    (offset) => use(0, 60_000, 1_000 + offset),
+    [false, false, true],
+  ),
 ];
 
-/** The uses that are written (S-17). */
+/** Decides whether session activity is written to the store (S-17). */
 export const TOUCH = rule({
-  title: "a use",
+  title: "whether session activity is recorded",
   stem: "liveness",
   rows: touchRows,
   typescript: ({ usedAtMs, ...lifetime }) => isTouchDue(lifetime, usedAtMs),

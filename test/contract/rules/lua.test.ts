@@ -1,5 +1,5 @@
-// The rules of sessions in Lua, which a Redis runs: each row is one script, spliced from
-// the libraries as the product splices its own.
+// Tests the Lua session rules in a real Redis. Each row runs as one script, assembled from the Lua
+// libraries in the same way as the production scripts.
 
 import { randomBase62 } from "#server/base/random.js";
 import { spliceLibraries } from "#server/store/redis/link/scripts.js";
@@ -22,13 +22,17 @@ afterAll(async () => {
   await redis.quit();
 });
 
-describe.each(RULES)("in Lua, $title", (rule) => {
-  it.each(rule.rows)("$name", async ({ given, expected }) => {
-    expect(await run(rule, given)).toEqual(expected);
-  });
+// Vitest cuts a `$name` title off at 40 characters, but prints `%s` in full.
+describe.each(RULES.map((rule) => [rule.title, rule] as const))("in Lua, %s", (_title, rule) => {
+  it.each(rule.rows.map((row) => [row.name, row] as const))(
+    "%s",
+    async (_name, { given, expected }) => {
+      expect(await run(rule, given)).toEqual(expected);
+    },
+  );
 });
 
-/** The answer of a rule, in a partition that holds nothing before and after. */
+/** Runs a rule's Lua code on an empty partition, and deletes the keys afterwards. */
 async function run({ libraries, lua }: Rule, given: unknown): Promise<unknown> {
   const script = spliceLibraries(
     [

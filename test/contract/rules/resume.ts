@@ -3,7 +3,7 @@ import { decideResume, type LogHistory } from "#server/session/rules/resume.js";
 
 import { type Row, rule } from "./rule.js";
 
-/** Generations as production has them, in microseconds: 0 is the oldest. */
+/** Builds a revision with a realistic generation number. `generation` 0 is the oldest. */
 function at(generation: number, sequence: number): Revision {
   return { partition: 3, generation: generationOf(generation), sequence };
 }
@@ -15,7 +15,7 @@ function generationOf(number: number): number {
 interface Resumption {
   readonly position: Revision;
   readonly history: LogHistory;
-  /** The places of the events that the log still has. */
+  /** The stream ids of the events that the log still retains. */
   readonly places: readonly string[];
 }
 
@@ -48,11 +48,11 @@ const HISTORY: LogHistory = {
     { generation: generationOf(20), lastSequence: 5 },
   ],
 };
-/** The same, and all but the newest five events are gone. */
+/** The same history, with all but the newest five events trimmed. */
 const TRIMMED: LogHistory = { ...HISTORY, trimmedThrough: at(30, 2) };
-/** One generation that began at 0. */
+/** A log with a single generation and nothing trimmed. */
 const ONE: LogHistory = { head: at(30, 7), trimmedThrough: at(30, 0), forks: [] };
-/** Sixteen changes of history without an event between them. */
+/** A log with sixteen generation changes and no events. */
 const RESTLESS: LogHistory = {
   head: at(17, 0),
   trimmedThrough: at(1, 0),
@@ -61,7 +61,7 @@ const RESTLESS: LogHistory = {
     lastSequence: 0,
   })),
 };
-/** Everything of generation 10 was trimmed, and nothing happened in 20. */
+/** All of generation 10 was trimmed, and generation 20 has no events. */
 const EMPTY_BETWEEN: LogHistory = {
   head: at(30, 1),
   trimmedThrough: at(10, 8),
@@ -74,36 +74,116 @@ const EMPTY_BETWEEN: LogHistory = {
 type Verdict = ReturnType<typeof decideResume>;
 
 const rows: readonly Row<Resumption, Verdict>[] = [
-  ["at the head", resume(at(30, 7), HISTORY), "continue"],
-  ["before the head", resume(at(30, 6), HISTORY), "continue"],
-  ["ahead of the head", resume(at(30, 8), HISTORY), "behind"],
-  ["in a newer generation", resume(at(31, 0), HISTORY), "behind"],
-  ["at the beginning of the generation", resume(at(30, 0), HISTORY), "continue"],
-  ["at the head of a log of no events", resume(at(17, 0), RESTLESS), "continue"],
-  ["before its fork", resume(at(20, 4), HISTORY), "continue"],
-  ["at its fork", resume(at(20, 5), HISTORY), "continue"],
-  ["after its fork", resume(at(20, 6), HISTORY), "history-forked"],
-  ["two generations back, at its fork", resume(at(10, 8), HISTORY), "continue"],
-  ["two generations back, after its fork", resume(at(10, 9), HISTORY), "history-forked"],
-  ["sixteen generations back", resume(at(1, 0), RESTLESS), "continue"],
-  ["over a generation of no events", resume(at(10, 8), EMPTY_BETWEEN), "continue"],
-  ["in a generation of no events", resume(at(20, 0), EMPTY_BETWEEN), "continue"],
-  ["in a generation of no events, ahead", resume(at(20, 1), EMPTY_BETWEEN), "history-forked"],
-  ["one before the last trimmed", resume(at(10, 3), HISTORY), "too-old"],
-  ["the last one trimmed", resume(at(10, 4), HISTORY), "continue"],
-  ["one after the last trimmed", resume(at(10, 5), HISTORY), "continue"],
-  ["one before the last trimmed, in one generation", resume(at(30, 1), TRIMMED), "too-old"],
-  ["the last one trimmed, in one generation", resume(at(30, 2), TRIMMED), "continue"],
-  ["at its fork, which was trimmed since", resume(at(20, 5), TRIMMED), "too-old"],
-  ["after its fork, which was trimmed since", resume(at(20, 6), TRIMMED), "history-forked"],
-  ["in a generation before all that is known", resume(at(9, 0), HISTORY), "too-old"],
-  ["in a generation nobody opened", resume(at(15, 0), HISTORY), "history-forked"],
-  ["in an older generation where no fork is known", resume(at(29, 0), ONE), "too-old"],
+  ["the log resumes from its newest revision", resume(at(30, 7), HISTORY), "continue"],
+  ["the log resumes from just before its newest revision", resume(at(30, 6), HISTORY), "continue"],
+  [
+    "a position beyond the newest revision means that the store is behind",
+    resume(at(30, 8), HISTORY),
+    "behind",
+  ],
+  [
+    "a position in a newer generation means that the store is behind",
+    resume(at(31, 0), HISTORY),
+    "behind",
+  ],
+  [
+    "the log resumes from the start of the current generation",
+    resume(at(30, 0), HISTORY),
+    "continue",
+  ],
+  [
+    "a log without events resumes from its newest revision",
+    resume(at(17, 0), RESTLESS),
+    "continue",
+  ],
+  [
+    "the log resumes from before an older generation's last surviving event",
+    resume(at(20, 4), HISTORY),
+    "continue",
+  ],
+  [
+    "the log resumes from an older generation's last surviving event",
+    resume(at(20, 5), HISTORY),
+    "continue",
+  ],
+  [
+    "a position after an older generation's last surviving event is on a lost timeline",
+    resume(at(20, 6), HISTORY),
+    "history-forked",
+  ],
+  [
+    "the log resumes from the last surviving event two generations back",
+    resume(at(10, 8), HISTORY),
+    "continue",
+  ],
+  [
+    "a position after the last surviving event two generations back is on a lost timeline",
+    resume(at(10, 9), HISTORY),
+    "history-forked",
+  ],
+  ["the log resumes from sixteen generations back", resume(at(1, 0), RESTLESS), "continue"],
+  [
+    "the log resumes across a generation without events",
+    resume(at(10, 8), EMPTY_BETWEEN),
+    "continue",
+  ],
+  [
+    "the log resumes from the start of a generation without events",
+    resume(at(20, 0), EMPTY_BETWEEN),
+    "continue",
+  ],
+  [
+    "a position after the start of a generation without events is on a lost timeline",
+    resume(at(20, 1), EMPTY_BETWEEN),
+    "history-forked",
+  ],
+  [
+    "a position before the last trimmed event of an older generation is too old",
+    resume(at(10, 3), HISTORY),
+    "too-old",
+  ],
+  [
+    "the log resumes from the last trimmed event of an older generation",
+    resume(at(10, 4), HISTORY),
+    "continue",
+  ],
+  ["the log resumes from the oldest retained event", resume(at(10, 5), HISTORY), "continue"],
+  [
+    "a position before the last trimmed event of the current generation is too old",
+    resume(at(30, 1), TRIMMED),
+    "too-old",
+  ],
+  [
+    "the log resumes from the last trimmed event of the current generation",
+    resume(at(30, 2), TRIMMED),
+    "continue",
+  ],
+  [
+    "an older generation's last surviving event is too old once later events are trimmed",
+    resume(at(20, 5), TRIMMED),
+    "too-old",
+  ],
+  [
+    "a position on a lost timeline is reported as such even after its generation is trimmed",
+    resume(at(20, 6), TRIMMED),
+    "history-forked",
+  ],
+  ["a position older than every known generation is too old", resume(at(9, 0), HISTORY), "too-old"],
+  [
+    "a position in an unknown generation between two known ones is on a lost timeline",
+    resume(at(15, 0), HISTORY),
+    "history-forked",
+  ],
+  [
+    "a position in an older generation is too old if no earlier generation is known",
+    resume(at(29, 0), ONE),
+    "too-old",
+  ],
 ];
 
-/** The resume table. */
+/** Decides whether the log can be resumed from a position. */
 export const RESUME = rule({
-  title: "a position",
+  title: "resuming the revocation log",
   stem: "resume",
   after: ["log"],
   rows,

@@ -28,9 +28,14 @@ const UNKNOWN: TokenStanding = { kind: "unknown" };
 
 function whateverTheTrigger(trigger: RotationTrigger): Row<Presented, RotationDecision>[] {
   return [
-    [`for ${trigger}, with a guess`, { standing: UNKNOWN, trigger, nowMs: 0 }, "unknown-token"],
+    [
+      `a ${trigger} rotation rejects an unknown token`,
+      { standing: UNKNOWN, trigger, nowMs: 0 },
+      "unknown-token",
+    ],
     ...around(
-      `30 s after a token's end, for ${trigger}`,
+      (when, decision) =>
+        `a ${trigger} rotation ${when} the end of a retired token's 30 s tolerance counts as ${decision}`,
       (offset): Presented => ({
         standing: { kind: "retired", endedAtMs: 1_000 },
         trigger,
@@ -43,23 +48,23 @@ function whateverTheTrigger(trigger: RotationTrigger): Row<Presented, RotationDe
 
 const decisionRows: readonly Row<Presented, RotationDecision>[] = [
   [
-    "that is PERIODIC, with the current token",
+    "a periodic rotation of the current token issues a new one with a grace period",
     { standing: CURRENT, trigger: "periodic", nowMs: 0 },
     "install-with-grace",
   ],
   [
-    "that is PERIODIC, with the token in grace",
+    "a periodic rotation of a grace-period token returns the current token",
     { standing: PREVIOUS, trigger: "periodic", nowMs: 0 },
     "hand-out",
   ],
   ...FIXATION_DEFENCE.flatMap((trigger): Row<Presented, RotationDecision>[] => [
     [
-      `for ${trigger}, with the current token`,
+      `a ${trigger} rotation of the current token issues a new one without a grace period`,
       { standing: CURRENT, trigger, nowMs: 0 },
       "install-at-once",
     ],
     [
-      `for ${trigger}, with the token in grace`,
+      `a ${trigger} rotation of a grace-period token issues a new one without a grace period`,
       { standing: PREVIOUS, trigger, nowMs: 0 },
       "install-at-once",
     ],
@@ -67,9 +72,9 @@ const decisionRows: readonly Row<Presented, RotationDecision>[] = [
   ...(["periodic", ...FIXATION_DEFENCE] as const).flatMap(whateverTheTrigger),
 ];
 
-/** The effect of a rotation on a live session. */
+/** Decides what a rotation does to an active session. */
 export const ROTATION = rule({
-  title: "a rotation",
+  title: "token rotation",
   stem: "rotation",
   after: ["token_reuse"],
   rows: decisionRows,
@@ -81,7 +86,7 @@ export const ROTATION = rule({
 
 interface Succession {
   readonly slots: TokenSlots;
-  /** Absent: the current token ends at once. */
+  /** If unset, the current token is retired immediately. */
   readonly graceMs?: number;
   readonly nowMs: number;
 }
@@ -89,45 +94,54 @@ interface Succession {
 const NOW_MS = 1_764_000_000_000;
 const FRESH: TokenSlots = { current: "c", previous: undefined, retired: [] };
 
-/** A session whose token of before has its grace until an instant. */
+/** Builds the tokens of a session whose previous token is valid until `graceEndsAtMs`. */
 function inGraceUntil(graceEndsAtMs: number): TokenSlots {
   return { current: "c", previous: { digest: "b", graceEndsAtMs }, retired: [] };
 }
 
-/** As many retired tokens as are kept. */
+/** A session with the maximum number of retired tokens. */
 const FULL: TokenSlots = {
   ...FRESH,
   retired: ["w", "x", "y", "z"].map((digest, index) => ({ digest, endedAtMs: index })),
 };
 
 const retiredRows: readonly Row<Succession, string>[] = [
-  ["the first with a grace: nothing", { slots: FRESH, graceMs: 30_000, nowMs: NOW_MS }, ""],
-  ["the first at once: the current one", { slots: FRESH, nowMs: NOW_MS }, `c:${NOW_MS}`],
+  [
+    "a first rotation with a grace period retires no token",
+    { slots: FRESH, graceMs: 30_000, nowMs: NOW_MS },
+    "",
+  ],
+  [
+    "a first rotation without a grace period retires the current token",
+    { slots: FRESH, nowMs: NOW_MS },
+    `c:${NOW_MS}`,
+  ],
   ...around(
-    "the end of a grace, one with a grace",
+    (when) =>
+      `a periodic rotation ${when} the end of the previous token's grace period records when that token became invalid`,
     (offset) => ({ slots: inGraceUntil(NOW_MS - offset), graceMs: 30_000, nowMs: NOW_MS }),
     [`b:${NOW_MS}`, `b:${NOW_MS}`, `b:${NOW_MS - 1}`],
   ),
   [
-    "one at once, within a grace: both, the older first",
+    "an immediate rotation during a grace period retires both tokens, the older first",
     { slots: inGraceUntil(NOW_MS + 1_000), nowMs: NOW_MS },
     `b:${NOW_MS} c:${NOW_MS}`,
   ],
   [
-    "one at once, after a grace: both, each at its end",
+    "an immediate rotation after a grace period records when each token became invalid",
     { slots: inGraceUntil(NOW_MS - 60_000), nowMs: NOW_MS },
     `b:${NOW_MS - 60_000} c:${NOW_MS}`,
   ],
   [
-    "one more than are kept: the oldest goes",
+    "retiring a fifth token drops the oldest retired token",
     { slots: FULL, nowMs: NOW_MS },
     `x:1 y:2 z:3 c:${NOW_MS}`,
   ],
 ];
 
-/** The tokens that are retired after a rotation, oldest first. */
+/** Computes the list of retired tokens after a rotation, oldest first. */
 export const RETIRED_TOKENS = rule({
-  title: "the retired tokens after",
+  title: "the retired tokens after a rotation",
   stem: "rotation",
   after: ["token_reuse"],
   rows: retiredRows,

@@ -1,26 +1,28 @@
 /*
- * Describes a rule of sessions as rows of data. Both languages run every row: `typescript`
- * calls the function of `server/src/session/`, `lua` the one of `server/lua/lib/`.
+ * Defines a session rule as a table of cases. Both implementations run every row: `typescript`
+ * calls the function in `server/src/session/`, and `lua` calls the one in `server/lua/lib/`.
  */
 
-/** One row: its name, the input, and the answer of both languages. */
+/** One case: its name, its input, and the result that both implementations must return. */
 export type Row<Given, Expected> = readonly [name: string, given: Given, expected: Expected];
 
-/** A table of rows with the two calls that have to answer them. Inputs and answers are JSON. */
+/** A table of cases and the two implementations to run them on. Inputs and results are JSON. */
 interface RuleTable<Given, Expected> {
-  /** The subject of the rows' names. */
+  /** The title of the group of tests. */
   readonly title: string;
-  /** The name of the file in both languages, as it is in TypeScript. */
+  /** The TypeScript file's base name. The Lua library has the same name with underscores. */
   readonly stem: string;
-  /** The libraries that the one of this name calls, in their order, besides base. */
+  /** The other Lua libraries that this rule needs besides `base`, in load order. */
   readonly after?: readonly string[];
   readonly rows: readonly Row<Given, Expected>[];
   readonly typescript: (given: Given) => Expected;
-  /** The body of a Lua function of `given`. KEYS are the head and one session. */
+  /**
+   * The body of a Lua function that takes `given`. KEYS are the partition's head and one session.
+   */
   readonly lua: string;
 }
 
-/** A table whose types have done their work, so that different ones stand in one list. */
+/** A rule table with its types erased, so that different rules fit in one list. */
 export interface Rule {
   readonly title: string;
   readonly libraries: readonly string[];
@@ -33,7 +35,7 @@ export interface Rule {
   }[];
 }
 
-/** Makes a rule of a table. */
+/** Converts a typed table to a `Rule`. */
 export function rule<Given, Expected>(table: RuleTable<Given, Expected>): Rule {
   const { title, stem, after = [], lua, typescript } = table;
   return {
@@ -49,15 +51,15 @@ export function rule<Given, Expected>(table: RuleTable<Given, Expected>): Rule {
   };
 }
 
-/** The three rows around an instant: 1 ms before it, at it, and 1 ms after it. */
+/** Builds three boundary cases: 1 ms before a point in time, exactly at it, and 1 ms after it. */
 export function around<Given, Expected>(
-  name: string,
+  name: (when: string, expected: Expected) => string,
   given: (offsetMs: number) => Given,
   [before, at, after]: readonly [Expected, Expected, Expected],
 ): Row<Given, Expected>[] {
   return [
-    [`1 ms before ${name}`, given(-1), before],
-    [`at ${name}`, given(0), at],
-    [`1 ms after ${name}`, given(1), after],
+    [name("1 ms before", before), given(-1), before],
+    [name("exactly at", at), given(0), at],
+    [name("1 ms after", after), given(1), after],
   ];
 }

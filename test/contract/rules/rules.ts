@@ -9,7 +9,7 @@ import { SESSION_LIMIT } from "./session-limit.js";
 import { TOKEN_REUSE } from "./token-reuse.js";
 import { TOKEN_STANDING } from "./token-slots.js";
 
-/** Every rule of sessions that both languages have. */
+/** Every session rule that is implemented in both TypeScript and Lua. */
 export const RULES: readonly Rule[] = [
   ...[EXPIRY, NEXT_DEADLINE, TOUCH],
   ...[FIRST_CUTOFF, STRONGER_CUTOFF],

@@ -12,9 +12,9 @@ interface Creation {
   readonly live: readonly LimitCandidate[];
   readonly max: number;
   readonly action: LimitAction;
-  /** True where the steps before the creation are asked. */
+  /** If true, tests the preliminary steps that trim excess sessions before the creation. */
   readonly isStep?: boolean;
-  /** The limit of the new session's device, and the live sessions on it. */
+  /** The limit for the new session's device, and the active sessions on that device. */
   readonly device?: {
     readonly max: number;
     readonly action: LimitAction;
@@ -22,7 +22,7 @@ interface Creation {
   };
 }
 
-/** Oldest first; the two newest were last used together. */
+/** Active sessions, oldest first. The two newest have the same last activity time. */
 const LIVE: readonly LimitCandidate[] = [
   { sessionId: "a", lastSeenAtMs: 50 },
   { sessionId: "b", lastSeenAtMs: 40 },
@@ -36,81 +36,100 @@ function at(max: number, action: LimitAction): Creation {
 
 const rows: readonly Row<Creation, string>[] = [
   ...ACTIONS.flatMap((action): Row<Creation, string>[] => [
-    [`with room for one more, under ${action}`, at(4, action), "admit"],
-    [`without a limit, under ${action}`, at(0, action), "admit"],
+    [`${action} admits a session below the limit without evicting`, at(4, action), "admit"],
+    [`${action} admits a session without evicting if there is no limit`, at(0, action), "admit"],
   ]),
-  ["of the only one, whose limit is one", { ...at(1, "evict-oldest"), live: [] }, "admit"],
-  ["at the limit, under deny", at(3, "deny"), "deny"],
-  ["at the limit, under evict-oldest", at(3, "evict-oldest"), "admit a"],
   [
-    "at the limit, under evict-least-recently-used: of two the older",
+    "a subject's first session is admitted under a limit of one",
+    { ...at(1, "evict-oldest"), live: [] },
+    "admit",
+  ],
+  ["deny rejects a new session at the limit", at(3, "deny"), "deny"],
+  ["evict-oldest evicts the oldest session at the limit", at(3, "evict-oldest"), "admit a"],
+  [
+    "evict-least-recently-used evicts the older of two equally idle sessions",
     at(3, "evict-least-recently-used"),
     "admit b",
   ],
-  ["at the limit, under evict-all", at(3, "evict-all"), "admit a b c"],
-  ["above a limit that was lowered, under deny", at(1, "deny"), "deny"],
-  ["above a limit that was lowered, under evict-oldest", at(2, "evict-oldest"), "admit a b"],
+  ["evict-all evicts every session at the limit", at(3, "evict-all"), "admit a b c"],
+  ["deny rejects a new session above a lowered limit", at(1, "deny"), "deny"],
   [
-    "above a limit that was lowered, under evict-least-recently-used",
+    "evict-oldest evicts enough of the oldest sessions to meet a lowered limit",
+    at(2, "evict-oldest"),
+    "admit a b",
+  ],
+  [
+    "evict-least-recently-used evicts enough idle sessions to meet a lowered limit",
     at(2, "evict-least-recently-used"),
     "admit b c",
   ],
 ];
 
-/** The same in a step before the creation, which leaves as many as may live. */
+/** Cases for the preliminary steps of a creation, which trim the sessions down to the limit. */
 const stepRows: readonly Row<Creation, string>[] = (
   [
-    ["at the limit ends none", at(3, "evict-oldest"), "admit"],
-    ["at the limit ends none, under evict-all", at(3, "evict-all"), "admit"],
-    ["above the limit ends the oldest", at(1, "evict-oldest"), "admit a b"],
-    ["above the limit leaves to evict-all what may live", at(1, "evict-all"), "admit a b"],
+    ["evict-oldest trims nothing at the limit", at(3, "evict-oldest"), "admit"],
+    ["evict-all trims nothing at the limit", at(3, "evict-all"), "admit"],
+    ["evict-oldest trims the oldest sessions above the limit", at(1, "evict-oldest"), "admit a b"],
+    ["evict-all trims only the sessions above the limit", at(1, "evict-all"), "admit a b"],
     [
-      "above the limit ends the least recently used",
+      "evict-least-recently-used trims the longest idle sessions above the limit",
       at(1, "evict-least-recently-used"),
       "admit b c",
     ],
-    ["above the limit ends none, under deny", at(1, "deny"), "admit"],
+    ["deny trims nothing above the limit", at(1, "deny"), "admit"],
   ] as const
-).map(([name, creation, answer]) => [`in a step ${name}`, { ...creation, isStep: true }, answer]);
+).map(([name, creation, answer]) => [
+  `before a creation, ${name}`,
+  { ...creation, isStep: true },
+  answer,
+]);
 
-/** The same where the new session's device has a limit too: `b` and `c` are on it. */
+/** Cases in which the new session's device also has a limit. Sessions `b` and `c` are on it. */
 const deviceRows = (
   [
-    ["ends what is on the device, and so none for the subject", 3, "deny", 1, "evict-all", "b c"],
-    ["ends for the subject what is left to end", 1, "evict-oldest", 2, "evict-oldest", "b a c"],
     [
-      "ends the oldest of both where one goes for each",
-      2,
-      "evict-oldest",
-      2,
-      "evict-oldest",
-      "b a",
+      "evicting the device's sessions also satisfies the subject's limit",
+      3,
+      "deny",
+      1,
+      "evict-all",
+      "b c",
     ],
-    ["ends none on a device with room", 4, "deny", 3, "deny", ""],
-    ["ends none on a device without a limit", 4, "deny", 0, "deny", ""],
+    [
+      "the subject's limit evicts the sessions that remain after the device's eviction",
+      1,
+      "evict-oldest",
+      2,
+      "evict-oldest",
+      "b a c",
+    ],
+    ["each limit evicts its own oldest session", 2, "evict-oldest", 2, "evict-oldest", "b a"],
+    ["nothing is evicted if both limits have capacity", 4, "deny", 3, "deny", ""],
+    ["nothing is evicted if the device limit is 0 (unlimited)", 4, "deny", 0, "deny", ""],
   ] as const
 ).map(([name, max, action, deviceMax, deviceAction, ended]): Row<Creation, string> => [
-  `with a limit of its device ${name}`,
+  `with a subject limit and a device limit, ${name}`,
   { ...at(max, action), device: { max: deviceMax, action: deviceAction, live: LIVE.slice(1) } },
   `admit ${ended}`.trimEnd(),
 ]);
 
 const deniedRows: readonly Row<Creation, string>[] = [
   [
-    "is denied by its device before its subject",
+    "the device limit is reported first if both limits deny a new session",
     { ...at(3, "deny"), device: { max: 2, action: "deny", live: LIVE.slice(1) } },
     "device-full",
   ],
   [
-    "is denied by its subject where its device has room",
+    "the subject limit denies a new session even if the device has capacity",
     { ...at(3, "deny"), device: { max: 3, action: "evict-oldest", live: LIVE.slice(1) } },
     "deny",
   ],
 ];
 
-/** The sessions that go so that one more fits. */
+/** Decides whether a new session is admitted, and which sessions it evicts. */
 export const SESSION_LIMIT = rule({
-  title: "a creation",
+  title: "session limits",
   stem: "session-limit",
   rows: [...rows, ...stepRows, ...deviceRows, ...deniedRows],
   typescript: ({ live, isStep, device, ...limit }) => {

@@ -10,17 +10,22 @@ interface Retired {
 const ENDED_MS = 1_764_000_000_000;
 
 const rows: readonly Row<Retired, boolean>[] = [
-  ["at once", { endedAtMs: ENDED_MS, nowMs: ENDED_MS }, false],
+  [
+    "a token presented at the moment it is retired does not count as reused",
+    { endedAtMs: ENDED_MS, nowMs: ENDED_MS },
+    false,
+  ],
   ...around(
-    "30 s after its validity ended",
+    (when, isReused) =>
+      `a retired token presented ${when} the end of its 30 s tolerance ${isReused ? "counts" : "does not count"} as reused`,
     (offset) => ({ endedAtMs: ENDED_MS, nowMs: ENDED_MS + 30_000 + offset }),
     [false, true, true],
   ),
 ];
 
-/** The reuse of a retired token. */
+/** Decides whether presenting a retired token counts as reuse. */
 export const TOKEN_REUSE = rule({
-  title: "a retired token is reused:",
+  title: "whether a retired token counts as reused",
   stem: "token-reuse",
   rows,
   typescript: ({ endedAtMs, nowMs }) => isReuse(endedAtMs, nowMs),

@@ -6,7 +6,7 @@ import {
 
 import { around, type Row, rule } from "./rule.js";
 
-/** The end of the grace. */
+/** When the previous token's grace period ends. */
 const GRACE_ENDS_MS = 1_764_000_030_000;
 const FORGOTTEN = "9".repeat(64);
 
@@ -32,10 +32,15 @@ function present(digest: string, nowMs = GRACE_ENDS_MS - 10_000): Presented {
 const FRESH: TokenSlots = { current: "c".repeat(64), previous: undefined, retired: [] };
 
 const rows: readonly Row<Presented, TokenStanding>[] = [
-  ["the current one", present("c".repeat(64)), { kind: "current" }],
-  ["the current one, ever so late", present("c".repeat(64), 2e12), { kind: "current" }],
+  ["the current token is classified as current", present("c".repeat(64)), { kind: "current" }],
+  [
+    "the current token is still classified as current years later",
+    present("c".repeat(64), 2e12),
+    { kind: "current" },
+  ],
   ...around(
-    "the end of its grace, the previous one",
+    (when, { kind }) =>
+      `a replaced token presented ${when} the end of its grace period is classified as ${kind}`,
     (offset) => present("b".repeat(64), GRACE_ENDS_MS + offset),
     [
       { kind: "previous", graceLeftMs: 1 },
@@ -44,26 +49,30 @@ const rows: readonly Row<Presented, TokenStanding>[] = [
     ] as const,
   ),
   [
-    "the newest retired one",
+    "the newest retired token is classified as retired, with its retirement time",
     present("a".repeat(64)),
     { kind: "retired", endedAtMs: GRACE_ENDS_MS - 60_000 },
   ],
   [
-    "the oldest retired one",
+    "the oldest retired token is classified as retired, with its retirement time",
     present("0".repeat(64)),
     { kind: "retired", endedAtMs: GRACE_ENDS_MS - 90_000 },
   ],
-  ["a guess", present(FORGOTTEN), { kind: "unknown" }],
   [
-    "a guess at a session of one token",
+    "a token that the session never had is classified as unknown",
+    present(FORGOTTEN),
+    { kind: "unknown" },
+  ],
+  [
+    "a wrong token for a session that was never rotated is classified as unknown",
     { slots: FRESH, digest: FORGOTTEN, nowMs: 0 },
     { kind: "unknown" },
   ],
 ];
 
-/** The standing of a token among those of its session. */
+/** Classifies a presented token as current, previous, retired or unknown. */
 export const TOKEN_STANDING = rule({
-  title: "a presented token is",
+  title: "classifying a presented token",
   stem: "token-slots",
   rows,
   typescript: ({ slots, digest, nowMs }) => findToken(slots, digest, nowMs),

@@ -1,4 +1,4 @@
-/** A revision, by its shape: stores number their generations as they like. */
+/** The shape of a revision. Each store chooses its own generation numbers. */
 interface RevisionLike {
   readonly partition: number;
   readonly generation: number;
@@ -6,9 +6,9 @@ interface RevisionLike {
 }
 
 /**
- * Brings the answers of one store into a form that those of another can be compared with: a
- * generation becomes its place in the order in which this store first showed it, bytes become
- * text, and what is undefined is left out.
+ * Normalizes a store's results so that they can be compared with another store's. Generations are
+ * renumbered in order of first appearance, buffers become hex strings, and undefined fields are
+ * removed.
  */
 export class NormalForm {
   readonly #generations = new Map<number, number>();

@@ -20,8 +20,8 @@ import { NormalForm } from "./normal-form.js";
 import type { Step } from "./step.js";
 
 /*
- * Takes the steps of one sequence in one store. Two runs with the same names take the same
- * steps with the same ids, digests and instants, so their answers can be compared word for word.
+ * Runs the steps of one sequence on one store. Two runs that share a `SessionNames` use the same
+ * ids, digests and times, so their results can be compared exactly.
  */
 
 const SUBJECTS = [SUBJECT, "bob", ""] as const;
@@ -33,11 +33,14 @@ const TRIGGERS = ["periodic", "periodic", "periodic", "login", "privilege-change
 const REASONS: readonly RevocationReason[] = ["admin", "user-logout", "replaced", "unspecified"];
 const ENTITIES: readonly InitiatingEntity[] = ["admin", "user", "system", "unspecified"];
 const AUDIT = { method: "coatcheck.v1.SessionService/Test", caller: "orders" };
-/** Instants are met to the millisecond at these: idle, grace, retention, claim, absolute. */
+/**
+ * Clock advances chosen to land exactly on the idle, grace, retention, claim and absolute
+ * deadlines.
+ */
 const ADVANCES_MS = [1, 999, 5_000, 10_000, 19_999, 20_000, 30_000, 60_000, 400_000, 600_000];
 const RECOVERS_AFTER_MS = [0, 19_999, 20_000, 20_000, 20_000, 50_000];
 
-/** A session that was made, and every token of it, oldest first. */
+/** A session that the run created, with all of its tokens, oldest first. */
 interface MadeSession {
   readonly sessionId: string;
   readonly subject: string;
@@ -45,11 +48,11 @@ interface MadeSession {
   readonly tokens: string[];
   /** The digest of its recovery token. */
   recoveryDigest: string | undefined;
-  /** The place in the list of the subject's sessions. */
+  /** The session's cursor in the listing of its subject's sessions. */
   readonly place: ListCursor;
 }
 
-/** The ids that a sequence gives to its sessions; two runs share them. */
+/** Assigns session ids. The two runs of a sequence share one instance. */
 export class SessionNames {
   readonly #ids: string[] = [];
 
@@ -60,14 +63,14 @@ export class SessionNames {
   }
 }
 
-/** One sequence in one store. */
+/** Runs one sequence of steps on one store. */
 export class SequenceRun {
   readonly #harness: StoreHarness;
   readonly #names: SessionNames;
   readonly #normal = new NormalForm();
   readonly #made: MadeSession[] = [];
   readonly #revisions: Revision[] = [];
-  /** The token families that validations told. */
+  /** The token families that validations have returned. */
   readonly #families: Revision[] = [];
   #nowMs = 0;
   #count = 0;
@@ -77,7 +80,7 @@ export class SequenceRun {
     this.#names = names;
   }
 
-  /** Takes one step and returns the answer in its normal form. */
+  /** Runs one step and returns its normalized result. */
   async take(step: Step): Promise<unknown> {
     this.#count += 1;
     let answer: unknown;
@@ -96,7 +99,8 @@ export class SequenceRun {
       case "create":
         return await this.#create(step, undefined);
       case "recover": {
-        // Left to chance alone, few would have idled out, and those would be too old.
+        // Advance the clock and pick a recent session, because a random one would rarely be
+        // recoverable.
         await this.#advance(pick(RECOVERS_AFTER_MS, step.time));
         const recent = { ...step, session: step.session % 2 };
         return await this.#create(recent, this.#made.at(-1 - recent.session));
@@ -264,7 +268,9 @@ export class SequenceRun {
     }
   }
 
-  /** Updates a session at its version, several times: by chance few would fill their history. */
+  /**
+   * Updates a session several times in a row, because random steps would rarely fill its history.
+   */
   async #growHistory(step: Step): Promise<unknown> {
     const { sessions } = this.#harness.store;
     const { sessionId } = this.#ticket(step);
@@ -295,7 +301,9 @@ export class SequenceRun {
     return this.#keep(reply, "asOf");
   }
 
-  /** Measures the partition, but for what depends on the store's clock, machine or order. */
+  /**
+   * Measures the partition, omitting values that depend on the store's clock, machine or ordering.
+   */
   async #measure(): Promise<unknown> {
     const sizes = await this.#harness.store.measure();
     const size = sizes.find(({ partition }) => partition === PARTITION) ?? {};
@@ -310,7 +318,7 @@ export class SequenceRun {
     };
   }
 
-  /** Creates a session; one that recovers another is mostly of the same tenant and subject. */
+  /** Creates a session. A recovery usually reuses the tenant and subject of the former session. */
   async #create(step: Step, former: MadeSession | undefined): Promise<unknown> {
     const sessionId = this.#names.id(this.#count);
     const { subject, tenantId } = (step.time % 8 > 0 ? former : undefined) ?? {
@@ -450,7 +458,9 @@ export class SequenceRun {
     };
   }
 
-  /** Searches the partition to its end. Each store finds sessions in an order of its own. */
+  /**
+   * Searches the whole partition and sorts the result, because each store uses a different order.
+   */
   async #find(step: Step): Promise<unknown> {
     const filter: SessionFilter = {
       tenantId: pick([undefined, TENANT, "globex"], step.variant),
@@ -488,7 +498,7 @@ export class SequenceRun {
     };
   }
 
-  /** Remembers the revision of an answer, for a later step to ask for or to resume at. */
+  /** Records a result's revision, so that a later step can require it or resume from it. */
   #keep<Answer extends object>(answer: Answer, field: string): Answer {
     const revision: unknown = Reflect.get(answer, field);
     if (typeof revision === "object" && revision !== null)
@@ -501,7 +511,7 @@ export class SequenceRun {
   }
 }
 
-/** Facts of which every second begins as encrypted ones do. */
+/** Builds session data. Every second variant starts with the prefix of encrypted data. */
 function storedFacts({ variant }: Step): Buffer {
   return Buffer.from(`${pick(["", "\xc2\x3e"], variant)}facts ${variant}`, "latin1");
 }

@@ -1,11 +1,11 @@
 import fc from "fast-check";
 
 /*
- * One step of a random sequence: the operation, and small numbers that pick what it is about. The
- * numbers mean the same whatever the sequence did before, so a failing one shrinks well.
+ * A step of a random sequence is an operation plus small numbers that select its arguments. The
+ * numbers are valid whatever the earlier steps did, so a failing sequence shrinks well.
  */
 
-/** The operations with their weights: how often each is drawn. */
+/** The relative frequency of each operation. */
 const WEIGHTS = {
   create: 7,
   validate: 8,
@@ -36,21 +36,24 @@ const WEIGHTS = {
   measure: 1,
 } as const;
 
-/** An operation of the store, or a change of what is around it. */
+/** A store operation, or a change to its environment such as a clock advance or a failover. */
 type StepKind = keyof typeof WEIGHTS;
 
-/** One step. */
+/** One step of a random sequence. */
 export interface Step {
   readonly kind: StepKind;
-  /** The session, counted from the newest; beyond the last one: none. */
+  /** Selects a session, counting from the newest. An index out of range selects an unknown id. */
   readonly session: number;
-  /** The one of its tokens, counted from the newest; beyond the last one: a guess. */
+  /**
+   * Selects one of its tokens, counting from the newest. An index out of range selects a wrong
+   * token.
+   */
   readonly token: number;
-  /** The number of the request id: 0 is none. */
+  /** Selects the request id. 0 means no request id. */
   readonly request: number;
-  /** The variant of the rest; each operation reads it in its own way. */
+  /** Selects the remaining arguments. Each operation interprets it differently. */
   readonly variant: number;
-  /** The time: the length of an advance, elsewhere an age or an instant. */
+  /** Selects a duration or a time, such as the length of a clock advance. */
   readonly time: number;
 }
 
