@@ -1,11 +1,12 @@
-# Two replicas of the authority on one Redis, to run Coatcheck on one machine:
+# Two authority instances and one Redis, to run Coatcheck on one machine:
 #
 #   docker compose up --build        (or docker-compose)
 #
-# The replicas listen on 127.0.0.1:7443 and 127.0.0.1:7444. Set REDIS_PASSWORD, to letters and
-# digits, in the environment or in a file `.env` beside this one; the default is for trying out.
+# The instances listen on 127.0.0.1:7443 and 127.0.0.1:7444. Set REDIS_PASSWORD (letters and digits
+# only) in the environment or in a `.env` file in this directory. The default is only for trials.
 #
-# The profile `observability` adds Grafana on 127.0.0.1:3000, Prometheus on 9090 and Jaeger on 16686:
+# The profile `observability` adds Grafana on 127.0.0.1:3000, Prometheus on 9090 and Jaeger on
+# 16686:
 #
 #   OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=http://jaeger:4318/v1/traces \
 #     docker compose --profile observability up --build
@@ -17,8 +18,8 @@ x-authority: &authority
   image: coatcheck
   environment:
     COATCHECK_REDIS_URL: "redis://:${REDIS_PASSWORD:-for-trying-out}@redis:6379"
-    # The replicas have no certificate here. What they say in clear stays inside the network of
-    # this file, and the published ports are on loopback. Anywhere else, give them TLS instead.
+    # The instances have no TLS certificates. Their plaintext traffic stays in the Compose network,
+    # and the published ports are on loopback. Configure TLS for any other deployment.
     COATCHECK_DANGEROUS_PLAINTEXT: "1"
     # This port is not published.
     COATCHECK_METRICS_LISTEN: "0.0.0.0:9464"
@@ -27,13 +28,13 @@ x-authority: &authority
     redis:
       condition: service_healthy
   healthcheck:
-    # Readiness: Redis is there and takes writes. The image's own check is liveness.
+    # Check readiness: Redis is reachable and accepts writes. The image's default checks liveness.
     test: ["CMD", "node", "dist/cli/health.js"]
     interval: 5s
     timeout: 4s
     start_period: 10s
     retries: 3
-  # The drain takes up to 25 s.
+  # A graceful shutdown takes up to 25 s.
   stop_grace_period: 30s
   restart: unless-stopped
   read_only: true
@@ -51,16 +52,18 @@ services:
     image: redis:7-alpine
     user: redis
     environment:
-      # redis-cli reads the password from this name.
+      # redis-cli reads the password from this variable.
       REDISCLI_AUTH: "${REDIS_PASSWORD:-for-trying-out}"
-    # The password goes through a file: arguments are there for every process to read.
+    # The password is passed in a file, because other processes can read command-line arguments.
     #
-    # noeviction: an evicted session would be a silent logout, an evicted log a lost revocation.
-    # hash-max-listpack-value: facts are longer than the default, 64 bytes, and a session would
-    # become a hash table, which takes more memory.
-    # AOF with its default, everysec: a power cut loses about the last two seconds, revocations
-    # too. So may a killed process: while the disk is busy, Redis holds its writes back for up
-    # to two seconds. appendfsync always closes both, at the cost shown in docs/performance.md.
+    # noeviction: evicting a session would log its user out, and evicting the log would lose
+    # revocations.
+    # hash-max-listpack-value: session data is longer than the default of 64 bytes, so Redis would
+    # store each session as a hash table, which takes more memory.
+    # appendonly: with the default appendfsync everysec, a power cut loses about the last two
+    # seconds of writes, including revocations. So can a killed process, because Redis delays its
+    # writes for up to two seconds while the disk is busy. appendfsync always prevents both losses,
+    # at the cost shown in docs/performance.md.
     command:
       - sh
       - -c
@@ -106,7 +109,7 @@ services:
     <<: *observability
     image: grafana/grafana:12.1.0
     environment:
-      # Everybody on this machine may look, and nobody can log in.
+      # Anyone on this machine can view the dashboard, and logging in is disabled.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_BASIC_ENABLED: "false"
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
@@ -123,7 +126,7 @@ services:
     image: jaegertracing/jaeger:2.9.0
     ports:
       - "127.0.0.1:16686:16686"
-      # For the spans of services on this machine.
+      # The OTLP port, to which services on this machine can send their spans.
       - "127.0.0.1:4318:4318"
 
 volumes:

@@ -1,12 +1,14 @@
-// The panels of the dashboard, four in a row. `dashboard.ts` makes Grafana's JSON of them.
+// The panels of the dashboard, four per row. `dashboard.ts` converts them to Grafana's JSON.
 
 /** A chart over time. */
 export interface Panel {
   readonly title: string;
   readonly description: string;
-  /** The unit, by Grafana's name for it. */
+  /** The Grafana unit id. */
   readonly unit: "ops" | "s" | "percentunit" | "bytes" | "short" | "d";
-  /** PromQL by the legend of its lines, in which `{{label}}` stands for the label's value. */
+  /**
+   * PromQL queries, keyed by their legend. In a legend, `{{label}}` stands for the label's value.
+   */
   readonly queries: Readonly<Record<string, string>>;
 }
 

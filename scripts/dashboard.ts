@@ -41,7 +41,7 @@ export async function renderDashboard(): Promise<string> {
   return await format(JSON.stringify(dashboard.build()), { ...style, parser: "json" });
 }
 
-/** Makes a choice among the jobs that have a metric. */
+/** Creates a dashboard variable that selects among the Prometheus jobs with the given metric. */
 function jobs(name: string, metric: string): QueryVariableBuilder {
   return new QueryVariableBuilder(name)
     .datasource(DATASOURCE)

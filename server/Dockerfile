@@ -20,14 +20,14 @@ RUN npm ci --ignore-scripts --no-audit --no-fund --omit=dev --workspace=server
 
 FROM node:24-bookworm-slim
 ENV NODE_ENV=production
-# Every interface of the container. Without TLS the server refuses that, unless
-# COATCHECK_DANGEROUS_PLAINTEXT=1 says that the network around it is trusted.
+# Listen on every interface of the container. This requires TLS, or COATCHECK_DANGEROUS_PLAINTEXT=1
+# on a trusted network.
 ENV COATCHECK_LISTEN=0.0.0.0:7443
 WORKDIR /coatcheck
 COPY --from=runtime-modules /coatcheck ./
 COPY --from=build /coatcheck/proto/dist proto/dist
 COPY --from=build /coatcheck/proto/descriptors.binpb proto/descriptors.binpb
-# For `coatcheck probe` alone.
+# The SDK is needed by `coatcheck probe` and `coatcheck edge`.
 COPY --from=build /coatcheck/client/dist client/dist
 COPY --from=build /coatcheck/server/dist server/dist
 COPY server/edge server/edge
@@ -36,8 +36,8 @@ COPY server/lua server/lua
 WORKDIR /coatcheck/server
 USER node
 EXPOSE 7443
-# Liveness: an outage of Redis must not restart every replica.
+# Check liveness and not readiness, so that a Redis outage does not restart every instance.
 HEALTHCHECK --interval=10s --timeout=4s --start-period=10s --retries=3 \
   CMD ["node", "dist/cli/health.js", "liveness"]
-# From the first instruction on no signal opens a debugger; the server itself sees to it once it runs.
+# The flag stops SIGUSR1 from opening a debugger before the server has installed its own handler.
 CMD ["node", "--disable-sigusr1", "dist/main.js"]

@@ -1,5 +1,5 @@
-# Test cases for `promtool test rules`. Each series has one value per minute. An alert must be silent
-# at 10 minutes, when the values are close to its threshold, and must fire at 20 minutes.
+# Test cases for `promtool test rules`. Each series has one value per minute. An alert must be
+# silent at 10 minutes, when the values are close to its threshold, and must fire at 20 minutes.
 
 rule_files: [alerts.yml]
 evaluation_interval: 1m

@@ -22,15 +22,19 @@ import { createLog } from "./telemetry/logging.js";
 import { CertificateError } from "./transport/certificate-files.js";
 
 /*
- * Runs the process: configuration, start, banner, signals, exit code.
+ * The entry point of the authority process. It reads the configuration, starts the authority,
+ * prints the start-up output and handles signals.
  *
- * 0: drained after SIGTERM or SIGINT. 1: it could not start, or met an error that
- * nobody caught. 2: the configuration is wrong. 4: the Redis is not fit for sessions.
- * 130: a second signal cut the drain short.
+ * Exit codes:
+ * - 0: a clean shutdown after SIGTERM or SIGINT.
+ * - 1: the start failed, or an error was not caught.
+ * - 2: the configuration is invalid.
+ * - 4: Redis failed the preflight check.
+ * - 130: a second signal interrupted the shutdown.
  */
 
-// Without a listener Node opens a debugger to whoever can send the signal: every token that
-// passes could be read there (S-30).
+// Without a listener, Node opens a debugger on SIGUSR1. Anyone who can send that signal could then
+// read every token that passes through the process (S-30).
 process.on("SIGUSR1", () => undefined);
 
 await main();
@@ -106,7 +110,9 @@ function exitCodeOf(error: unknown): number {
   return isMistake(error) ? 2 : 1;
 }
 
-/** True if a start failed because of what the process was told, not of what it met. */
+/**
+ * True if the start failed because of invalid configuration, and not because of a runtime fault.
+ */
 function isMistake(error: unknown): boolean {
   return (
     error instanceof ConfigurationFileError ||
@@ -135,8 +141,8 @@ function stopOnSignals(authority: Authority, log: Log): void {
       stop(authority, 0);
     });
   }
-  // The state after an error that nobody caught is not known, so no new call may meet it. Its
-  // text stays out of the log: nobody vouches for what is in it (S-44).
+  // After an uncaught error the state of the process is unknown, so it shuts down. The error's
+  // message is not logged, because it could contain a secret (S-44).
   for (const event of ["uncaughtException", "unhandledRejection"] as const) {
     process.on(event, (error: unknown) => {
       log.error(

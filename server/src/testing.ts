@@ -7,13 +7,13 @@ import {
 export type { Authority, AuthorityOptions } from "./authority/create-authority.js";
 
 /**
- * An authority for other teams' tests. It is the real server on a free port of this
- * machine, over the memory store: it behaves as in production and leaves nothing behind.
- * Close it, or `await using` it.
+ * An in-process authority for your application's tests. It is the real server, listening on a free
+ * loopback port and storing sessions in memory. Call `close()` when the test ends, or declare it
+ * with `await using`.
  */
 export interface TestAuthority extends Authority, AsyncDisposable {}
 
-/** Starts a `TestAuthority`. It is ready when the promise resolves. */
+/** Starts an in-process authority for tests. It accepts calls as soon as the promise resolves. */
 export async function startTestAuthority(
   options: Omit<AuthorityOptions, "createStore" | "dangerousPlaintext" | "listen"> = {},
 ): Promise<TestAuthority> {

@@ -13,15 +13,15 @@ import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.
 import { freshNamespace, startReplica } from "../../fixtures/replica.js";
 import { createService } from "../../fixtures/services.js";
 
-/** A Redis, an authority with a certificate that ends soon, and services with users. */
+/** A Redis, an authority whose certificate expires soon, and services that generate load. */
 export interface Deployment extends AsyncDisposable {
   readonly redis: RedisServer;
   readonly issuer: SessionClient;
-  /** A token that was rotated at the start. From 30 s later, its return counts as reuse. */
+  /** A token that was rotated at the start. Presenting it more than 30 s later counts as reuse. */
   readonly retired: Token;
   /** The addresses of the metrics, by job. */
   readonly jobs: Readonly<Record<string, string>>;
-  /** True if every service has its lease, and users in its memory. */
+  /** True if every service has a valid lease and cached sessions. */
   readonly isWarm: () => boolean;
   readonly tellRedis: (command: string, ...args: string[]) => Promise<void>;
 }
@@ -94,7 +94,9 @@ export async function startDeployment(): Promise<Deployment> {
   };
 }
 
-/** In each round all users are validated, one logs in and one out. One service takes stale answers. */
+/**
+ * Each round validates all users, and logs one in and one out. One service accepts stale results.
+ */
 async function serveUsers(
   issuer: SessionClient,
   validators: readonly SessionClient[],

@@ -1,18 +1,18 @@
 import { eventually } from "../../fixtures/eventually.js";
 import type { Deployment } from "./deployment.js";
 
-/** A fault. It lasts until the conditions of its alerts were met. */
+/** A fault to inject. It lasts until the conditions of its alerts have been met. */
 interface Fault {
   readonly title: string;
   readonly prepare?: (deployment: Deployment) => unknown;
   readonly begin: (deployment: Deployment) => unknown;
   readonly alerts: readonly string[];
   readonly end?: (deployment: Deployment) => unknown;
-  /** The alerts whose conditions its end meets. */
+  /** The alerts whose conditions must be met after the fault has ended. */
   readonly alertsAfter?: readonly string[];
 }
 
-/** Lists the faults in the order in which they are played. */
+/** Lists the faults in the order in which they are injected. */
 export function listFaults(): readonly Fault[] {
   return [
     {
@@ -41,7 +41,7 @@ export function listFaults(): readonly Fault[] {
       title: "Redis restarts from an old file",
       prepare: async ({ issuer, tellRedis }) => {
         await tellRedis("SAVE");
-        // Every client hears of an event in every partition, which Redis then loses.
+        // Every client receives an event in every partition, which Redis then loses.
         await eventually(() =>
           issuer.revokeTenant({ clientId: "kiosk", propagation: "everywhere" }),
         );

@@ -1,14 +1,14 @@
 import { drawSvg } from "../../fixtures/draw-svg.js";
 import type { Panel } from "../../scripts/dashboard-panels.js";
 
-/** A value of a line; null where Prometheus had none, which leaves a gap. */
+/** A point in a chart. Its value is null if Prometheus had no sample, which leaves a gap. */
 export interface Point {
   readonly line: string;
   readonly second: number;
   readonly value: number | null;
 }
 
-/** The time of a fault, in seconds of the run. */
+/** The period of a fault, in seconds since the start of the run. */
 export interface Episode {
   readonly title: string;
   readonly from: number;

@@ -6,7 +6,7 @@ import { startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freePort } from "../../fixtures/free-port.js";
 
-/** One line of an answer: its labels, and its values by seconds since 1970. */
+/** One series of a query result: its labels, and its values by Unix time in seconds. */
 export interface Line {
   readonly metric: Readonly<Record<string, string>>;
   readonly values: readonly (readonly [number, string])[];
@@ -14,7 +14,9 @@ export interface Line {
 
 /** A Prometheus that scrapes every second. */
 export interface Prometheus extends AsyncDisposable {
-  /** Evaluates PromQL for each second from an instant until now. Rejects for a wrong query. */
+  /**
+   * Evaluates PromQL for each second from a given time until now. Rejects if the query is invalid.
+   */
   ask(query: string, sinceSeconds: number): Promise<readonly Line[]>;
 }
 
@@ -38,7 +40,8 @@ export async function startPrometheus(jobs: Readonly<Record<string, string>>): P
     const range = { start: String(sinceSeconds), end: String(nowSeconds()), step: "1" };
     const body = new URLSearchParams({ query, ...range });
     const response = await fetch(`http://${address}/api/v1/query_range`, { method: "POST", body });
-    if (!response.ok) throw new Error(`Cannot ask for ${query}: ${await response.text()}`);
+    if (!response.ok)
+      throw new Error(`Prometheus rejected the query ${query}: ${await response.text()}`);
     return ((await response.json()) as { data: { result: Line[] } }).data.result;
   }
   await eventually(async () => (await ask("up == 1", nowSeconds())).length === scraped.length, {
@@ -53,7 +56,7 @@ export async function startPrometheus(jobs: Readonly<Record<string, string>>): P
   };
 }
 
-/** The whole seconds since 1970. */
+/** Returns the Unix time in whole seconds. */
 export function nowSeconds(): number {
   return Math.floor(Date.now() / 1000);
 }

@@ -1,6 +1,7 @@
-// `npm run test:observability` checks the alert rules with promtool, then holds them and the dashboard
-// against a real Prometheus that scrapes a run with faults. It needs `prometheus` and `promtool`.
-// `-- --picture docs/operations/dashboard.svg` writes the panels as they were in that run.
+// `npm run test:observability` checks the alert rules with promtool, then tests them and the
+// dashboard against a real Prometheus that scrapes a run with faults. It needs `prometheus` and
+// `promtool`. `-- --picture docs/operations/dashboard.svg` writes the panels as they were in that
+// run.
 
 import { ok } from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -33,7 +34,7 @@ interface Run {
 
 const FOLDER = `${ROOT}server/observability`;
 
-/** The time of health around each fault, so that the picture shows both. */
+/** The healthy period before and after each fault, so that the picture shows both states. */
 const CALM_MS = 5000;
 
 const { values: options } = parseArgs({ options: { picture: { type: "string" } } });
@@ -57,7 +58,10 @@ async function checkFiles(): Promise<void> {
     ok(runbook.includes(`\n### ${alert}\n`), `${alert} has no entry in the runbook`);
   }
   print(`ok  ${rules.length} alerts pass their cases, and each has its entry in the runbook`);
-  ok(read(DASHBOARD_PATH) === (await renderDashboard()), "dashboard.json is old: npm run generate");
+  ok(
+    read(DASHBOARD_PATH) === (await renderDashboard()),
+    "dashboard.json is outdated: run npm run generate",
+  );
 }
 
 async function checkRun(): Promise<void> {
@@ -80,7 +84,7 @@ async function checkRun(): Promise<void> {
   for (const panel of Object.values(ROWS).flat()) panels.set(panel, await answer(run, panel));
   const picture = await drawPanels(panels, episodes);
   if (options.picture !== undefined) writeFileSync(options.picture, `${picture}\n`);
-  print(`ok  every query of the ${panels.size} panels is answered, and drawn`);
+  print(`ok  every query of the ${panels.size} panels returns data and is drawn`);
 }
 
 async function playFaults({ prometheus, start }: Run, deployment: Deployment): Promise<Episode[]> {
@@ -90,7 +94,10 @@ async function playFaults({ prometheus, start }: Run, deployment: Deployment): P
       ok(rule !== undefined, `There is no alert ${name}`);
       await eventually(
         async () => {
-          ok((await prometheus.ask(rule.expr, since)).length > 0, `${rule.alert} stays silent`);
+          ok(
+            (await prometheus.ask(rule.expr, since)).length > 0,
+            `The condition of ${rule.alert} was not met`,
+          );
           return true;
         },
         { intervalMs: 250 },
@@ -113,7 +120,7 @@ async function playFaults({ prometheus, start }: Run, deployment: Deployment): P
   return episodes;
 }
 
-/** Asks the queries of a panel, with the variables that Grafana would fill in. */
+/** Runs the queries of a panel, with the variables that Grafana would fill in. */
 async function answer({ prometheus, start }: Run, { title, queries }: Panel): Promise<Point[]> {
   const points: Point[] = [];
   for (const [legend, query] of Object.entries(queries)) {
@@ -126,7 +133,7 @@ async function answer({ prometheus, start }: Run, { title, queries }: Panel): Pr
     );
     ok(
       found.some(({ value }) => value !== null),
-      `"${title}" has no answer to ${filled}`,
+      `"${title}" got no data for the query ${filled}`,
     );
     points.push(...found);
   }
@@ -136,7 +143,7 @@ async function answer({ prometheus, start }: Run, { title, queries }: Panel): Pr
 function pointsOf({ metric, values }: Line, legend: string, start: number): Point[] {
   const line = legend.replaceAll(/\{\{(\w+)\}\}/g, (_all, label: string) => {
     const value = metric[label];
-    ok(value !== undefined, `An answer has no label ${label} for its legend`);
+    ok(value !== undefined, `A query result has no label ${label} for its legend`);
     return value;
   });
   const bySecond = new Map(values);

@@ -55,7 +55,8 @@ describe("npm start", () => {
     await child.waitForLine(/listens on/);
     const api = new SessionApi(`127.0.0.1:${port}`);
     const { token } = await api.create();
-    // It grants no window, so the server can send it nothing but headers.
+    // This client grants no HTTP/2 flow-control window, so the server can send it nothing but
+    // headers.
     const stuck = connect(`http://127.0.0.1:${port}`, { settings: { initialWindowSize: 0 } });
     stuck.on("error", () => undefined);
     const watch = stuck.request({
@@ -80,7 +81,8 @@ describe("npm start", () => {
     stopped.abort();
     await load;
 
-    // An interrupted call must fail with UNAVAILABLE, so that the client retries on another instance.
+    // An interrupted call must fail with UNAVAILABLE, so that the client retries on another
+    // instance.
     expect([...codes].filter((code) => code !== "UNAVAILABLE")).toEqual([]);
     stuck.destroy();
     api.close();

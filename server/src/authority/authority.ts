@@ -10,69 +10,84 @@ import type { TlsFiles } from "../transport/certificate-files.js";
 import type { WatchOptions } from "../watch/tail/watch-options.js";
 import type { ConnectionLimits } from "./grpc-options.js";
 
-/** The options of an authority. Each has a default that is safe on one machine. */
+/**
+ * The options of an authority instance. All are optional, and the defaults expose only loopback.
+ */
 export interface AuthorityOptions {
   /** The address to listen on. @default 127.0.0.1 and any free port */
   readonly listen?: ListenAddress;
-  /** Makes the store that keeps the sessions. @default a new memory store */
+  /** Creates the session store. @default a new memory store */
   readonly createStore?: (options: StoreOptions & { readonly clock: Clock }) => Store;
-  /** The policies by name; a field left out has the default policy's. "default" may be changed. */
+  /**
+   * Session policies by name. An omitted field is inherited from the built-in policy of the same
+   * name, or else from the built-in default policy. Ignored if `configurationPath` is set.
+   */
   readonly policies?: PolicyOverrides;
-  /** The staleness bound L, in ms. @default 3000 */
+  /**
+   * The staleness bound L: the longest time for which a cache may accept a revoked session, in ms.
+   *
+   * @default 3000
+   */
   readonly maxStalenessMs?: number;
-  /** True if schemas are served, for tools such as grpcurl. @default false */
+  /** Enables gRPC server reflection, for tools such as grpcurl. @default false */
   readonly reflection?: boolean;
-  /** The certificates. Without them the authority speaks plaintext. */
+  /** The paths of the TLS certificate files. If omitted, the authority serves plaintext. */
   readonly tls?: TlsFiles | undefined;
-  /** The path of the configuration file. Given, it decides about policies. */
+  /** The path of the YAML configuration file. Its policies replace the `policies` option. */
   readonly configurationPath?: string | undefined;
-  /** True if another address than loopback may be served without TLS. @default false */
+  /** Allows listening on a non-loopback address without TLS. @default false */
   readonly dangerousPlaintext?: boolean;
-  /** The clock of the store and the watch; deadlines of calls are the system's. */
+  /** The clock for the store and for watch streams. Call deadlines always use the system clock. */
   readonly clock?: Clock;
+  /** Receives the authority's log entries. @default nothing is logged */
   readonly log?: Log;
-  /** The address that serves metrics, in the text format of Prometheus. @default none */
+  /** The address on which to serve Prometheus metrics. @default metrics are not served */
   readonly metricsListen?: ListenAddress | undefined;
-  /** The signals that go to a collector of OpenTelemetry. @default none */
+  /** Selects the traces and metrics to export to an OpenTelemetry collector. @default none */
   readonly otlp?: OtlpSettings | undefined;
-  /** The path of a file that gets the audit trail as lines of JSON. @default none */
+  /** The path of a file to which the audit trail is exported as JSON lines. @default none */
   readonly auditPath?: string | undefined;
-  /** True if this replica writes nothing to the audit trail. @default false */
+  /** Stops this instance from writing to the audit trail. @default false */
   readonly noAudit?: boolean;
-  /** The path of a file that gets ended sessions as lines of JSON. @default none */
+  /** The path of a file to which ended sessions are appended as JSON lines. @default none */
   readonly archivePath?: string | undefined;
-  /** The limits of the watch, for tests that need small ones. */
+  /** Overrides the limits and intervals of watch streams, for tests that need small values. */
   readonly watch?: Partial<WatchOptions> & {
-    /** Accepted for older programs and ignored: events are no longer held back to be combined. */
+    /** Has no effect. It is accepted so that programs written for older versions still compile. */
     readonly coalesceMs?: number;
   };
-  /** The limits that come before those of the configuration file. */
+  /** Limits by their camelCase names. They override the limits in the configuration file. */
   readonly limits?: LimitOverrides;
-  /** The ages at which connections end, for tests that cannot wait for the usual ones. */
+  /** Overrides the maximum age of a connection, for tests that cannot wait for the default. */
   readonly connections?: ConnectionLimits;
-  /** The window over which watchers reconnect when the replica drains, in ms. @default 5000 */
+  /**
+   * The period over which `drain()` spreads the reconnection of watch streams, in ms.
+   *
+   * @default 5000
+   */
   readonly drainReconnectMs?: number;
 }
 
-/** A running authority. */
+/** A running authority instance. */
 export interface Authority {
-  /** The address, `host:port` as a gRPC target. */
+  /** The `host:port` on which the instance listens. Pass it to a client as its `target`. */
   readonly address: string;
+  /** The port on which the instance listens. */
   readonly port: number;
-  /** The address of the metrics, `host:port`; undefined where none are served. */
+  /** The `host:port` of the metrics endpoint, or undefined if metrics are not served. */
   readonly metricsAddress: string | undefined;
-  /** Reads the id of the store's data. Rejects while the store has never been reached. */
+  /** Reads the id that identifies the store's data set. Rejects if the store was never reached. */
   deploymentId(): Promise<string>;
-  /** True if the store answers, as the health service says. */
+  /** True while the instance can use its store, and its gRPC health service reports SERVING. */
   readonly isReady: boolean;
-  /** True if callers are told apart. Where not, every local caller may do everything. */
+  /** True if callers are configured. If not, every program that can connect has full access. */
   readonly hasCallers: boolean;
-  /** Reads certificates and configuration again. A file that cannot be used changes nothing. */
+  /** Reloads the certificates and the configuration file. An invalid file is logged and ignored. */
   reload(): void;
-  /** Reads the counters and gauges of this replica. */
+  /** Returns the counters and gauges of this instance. */
   stats(): AuthorityStats;
-  /** Stops gracefully, in at most 25 s. Calling it twice waits for the first. */
+  /** Shuts down gracefully within 25 s. A second call waits for the same shutdown. */
   drain(): Promise<void>;
-  /** Stops at once: streams are ended, calls in flight fail. */
+  /** Shuts down immediately. Streams are ended, and calls in flight fail. */
   close(): Promise<void>;
 }

@@ -15,7 +15,9 @@ interface BannerFacts {
   readonly config: EnvironmentSettings;
   /** True if callers are configured, so that every call is authenticated. */
   readonly hasCallers: boolean;
-  /** True if the authority runs from a clone, in which importing the SDK needs a TypeScript loader. */
+  /**
+   * True if the authority runs from a clone, in which importing the SDK needs a TypeScript loader.
+   */
   readonly isFromSource: boolean;
   /** True if the output may contain colour codes. */
   readonly isColoured: boolean;
@@ -83,7 +85,9 @@ function startLine({ address, version, config }: BannerFacts, paint: Paint): str
   );
 }
 
-/** Returns the command that starts an authority on a local Redis, with this one's other variables. */
+/**
+ * Returns the command that starts an authority on a local Redis, with this one's other variables.
+ */
 function startOnRedis({ config, isFromSource }: BannerFacts): string {
   const all: NodeJS.ProcessEnv = { ...config.given, COATCHECK_REDIS_URL: "redis://127.0.0.1:6379" };
   const words = Object.keys(VARIABLES).flatMap((name) => {
@@ -109,7 +113,9 @@ function grpcurl({ address, config, isFromSource }: BannerFacts): string {
   ].join("\n");
 }
 
-/** Returns a first program that uses the SDK. In a clone, it is wrapped in a command that runs it. */
+/**
+ * Returns a first program that uses the SDK. In a clone, it is wrapped in a command that runs it.
+ */
 function program({ address, isFromSource }: BannerFacts, paint: Paint): string[] {
   const lines = [
     'import { createSessionClient } from "@coatcheck/client";',

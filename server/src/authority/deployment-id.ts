@@ -1,6 +1,6 @@
 import type { Store } from "../store/store.js";
 
-/** Reads the id of the store's data, and keeps it as it was last read. */
+/** Reads the deployment id, which identifies the store's data set, and remembers the last value. */
 export class DeploymentId {
   readonly #store: Pick<Store, "deploymentId">;
   #lastRead = "";
@@ -9,14 +9,14 @@ export class DeploymentId {
     this.#store = store;
   }
 
-  /** The id as it was last read; empty before that. */
+  /** The most recently read id, or an empty string before the first read. */
   get lastRead(): string {
     return this.#lastRead;
   }
 
   /**
-   * Reads the id. The store is asked each time: the data may have been exchanged for other
-   * data (F-23). Rejects while the store has never been reached.
+   * Reads the id from the store on every call, because the store's data may have been replaced
+   * (F-23). Rejects if the store has never been reached.
    */
   async read(): Promise<string> {
     this.#lastRead = await this.#store.deploymentId();

@@ -10,23 +10,25 @@ import {
   SEND_BYTES_MAX,
 } from "./fixed-limits.js";
 
-/** The ages at which connections end. */
+/** The maximum age of a client connection. */
 export interface ConnectionLimits {
   /**
-   * A connection takes no new calls from this age on, ± 10 %, in ms. Its watches
-   * are told to reconnect.
+   * The age in ms, ± 10 %, at which a connection stops accepting new calls. Its watch streams are
+   * then asked to reconnect.
    *
    * @default 1800000
    */
   readonly ageMs?: number;
-  /** The time after that at which it is cut, in ms. @default 30000 */
+  /** The time after `ageMs` at which the connection is forcibly closed, in ms. @default 30000 */
   readonly ageGraceMs?: number;
 }
 
 /**
- * Returns the options that grpc-js is given. It accepts gzip whatever it is told, but never
- * beyond the receive limit. Channelz stays on: with it off, forceShutdown of grpc-js 1.14
- * forgets its connections and leaves them open. Nothing serves it (S-30).
+ * Returns the server options for grpc-js.
+ *
+ * grpc-js always accepts gzip, but applies the receive limit to the decompressed size. Channelz
+ * stays enabled, because without it `forceShutdown` in grpc-js 1.14 leaves connections open. The
+ * channelz service is not exposed (S-30).
  */
 export function grpcOptions(
   { ageMs = CONNECTION_AGE_MS, ageGraceMs = CONNECTION_AGE_GRACE_MS }: ConnectionLimits,

@@ -23,11 +23,11 @@ import { grpcOptions } from "./grpc-options.js";
 import type { AuthorityParts } from "./parts.js";
 import { readStatsNow } from "./stats.js";
 
-/** Makes the gRPC server, with every service that an authority has. It does not listen yet. */
+/** Creates the gRPC server and registers all services. The server does not listen yet. */
 export function createGrpcServer(parts: AuthorityParts, options: AuthorityOptions): Server {
   const { connections = {}, tls } = options;
-  // TLS refuses unauthenticated peers where it asks for certificates, and without callers nobody is
-  // one.
+  // The interceptor is not needed with mutual TLS, where the handshake rejects unauthenticated
+  // peers, or without configured callers, where no call needs authentication.
   const acceptsUnauthenticatedPeers =
     parts.settings.current.callers !== undefined && tls?.clientCaPath === undefined;
   const server = new Server({
@@ -42,7 +42,7 @@ export function createGrpcServer(parts: AuthorityParts, options: AuthorityOption
   return server;
 }
 
-/** Adds the three services of the contract. */
+/** Registers SessionService, RevocationService and AdminService. */
 function addContract(server: Server, parts: AuthorityParts): void {
   const { calls, store, counters, waits } = parts;
   const revocations = revocationEnvironment(parts);
@@ -113,7 +113,7 @@ function revocationEnvironment(parts: AuthorityParts): RevocationEnvironment {
 
 const WATCH = RevocationServiceService.watchRevocations.path;
 
-/** Returns what decides about connections and calls before grpc-js sees them. */
+/** Returns the checks that limit connections and calls before grpc-js processes them. */
 export function listenerGuards({ guards, limits, calls, clock }: AuthorityParts): ListenerGuards {
   const { connections, held, metadata } = guards;
   return {

@@ -45,14 +45,13 @@ import {
 } from "./fixed-limits.js";
 
 /*
- * Builds everything an authority is made of, and wires it. Nothing runs yet: what starts
- * and stops, in which order, is in running-authority.ts, and which services the server
- * gets is in grpc-server.ts.
+ * Constructs and connects the components of an authority instance, without starting them.
+ * running-authority.ts starts and stops them, and grpc-server.ts registers the gRPC services.
  */
 
 /** The parts of an authority. */
 export interface AuthorityParts {
-  /** The clock of the store and the watch; deadlines of calls are the system's. */
+  /** The clock for the store and for watch streams. Call deadlines always use the system clock. */
   readonly clock: Clock;
   readonly log: Log;
   readonly startedAtMs: number;
@@ -60,14 +59,14 @@ export interface AuthorityParts {
   readonly maxStalenessMs: number;
   readonly settings: LiveSettings;
   readonly limits: Limits;
-  /** The certificates; undefined: plaintext. */
+  /** The TLS certificates, or undefined if the authority serves plaintext. */
   readonly certificates: CertificateFiles | undefined;
   readonly store: Store;
   readonly deployment: DeploymentId;
   readonly guards: Guards;
   /** The parts that every call shares. */
   readonly calls: CallEnvironment;
-  /** The waits of revocations. */
+  /** Tracks the revocations that wait for their requested propagation level. */
   readonly waits: RevocationWaits;
   readonly incidents: IncidentBoard;
   readonly instances: SyncedInstances;
@@ -77,13 +76,13 @@ export interface AuthorityParts {
   readonly measured: Measurements;
   readonly counters: Counters<ValidationOutcome>;
   readonly revocationCounters: RevocationCounters;
-  /** The second sink of the audit trail; undefined: there is none. */
+  /** Exports the audit trail to a file, if one is configured. */
   readonly auditFile: FileSink | undefined;
-  /** The sink of ended sessions; undefined: there is none. */
+  /** Writes ended sessions to the archive file, if one is configured. */
   readonly archiveFile: FileSink | undefined;
 }
 
-/** Builds the parts. Throws where the configuration or the certificates cannot be used. */
+/** Builds the parts. Throws if the configuration or the certificates are invalid. */
 export function buildParts(options: AuthorityOptions): AuthorityParts {
   const {
     clock = systemClock,
@@ -129,7 +128,7 @@ export function buildParts(options: AuthorityOptions): AuthorityParts {
   };
 }
 
-/** Builds what writes to files. */
+/** Builds the writers of the audit file and the archive file. */
 function buildSinks(
   { store, limits, log }: Pick<AuthorityParts, "store" | "limits" | "log">,
   { auditPath, archivePath }: AuthorityOptions,
@@ -148,19 +147,19 @@ function buildSinks(
   };
 }
 
-/** Builds the tracer of calls. It records once the export has started. */
+/** Builds the call tracer. It records spans only after the OTLP export has started. */
 function buildTracer({ tracedCallsMax: callsMax }: Limits): CallTracer {
   return new CallTracer({ tracer: trace.getTracer("coatcheck"), clock: systemClock, callsMax });
 }
 
-/** Builds what stands in front of every handler. */
+/** Builds the authentication, admission control and instrumentation that wrap every handler. */
 function buildCalls(
   parts: Pick<AuthorityParts, "log" | "settings" | "guards" | "store" | "measured">,
   grants: StreamGrants,
   tracer: CallTracer | undefined,
 ): CallEnvironment {
   const { log, settings, guards, store, measured } = parts;
-  // Asked at each call, because callers can be configured anew.
+  // The callers are looked up on every call, because a reload can change them.
   const authentication = new Authentication(() => settings.current.callers);
   const { claims: connections, overload } = guards;
   const trail = { clock: systemClock, log, authentication, trail: store.audit };
@@ -176,7 +175,7 @@ function buildCalls(
   };
 }
 
-/** Builds what says if traffic may come here. */
+/** Builds the gRPC health service, which reports whether this instance is ready for traffic. */
 function buildHealth({
   clock,
   log,
@@ -185,7 +184,7 @@ function buildHealth({
 }: Pick<AuthorityParts, "clock" | "log" | "hub" | "store">): Health {
   return new Health({
     clock,
-    // Revocations and the calls of others go two ways to the store, and both have to serve.
+    // Revocations and other calls use separate Redis connections, and readiness requires both.
     unservedMs: () => {
       const unservedMs = readOr(() => store.condition().unservedMs, undefined);
       return hub
@@ -198,7 +197,10 @@ function buildHealth({
   });
 }
 
-/** Reads what the store tells of itself. Timers ask, and an error there would end the process. */
+/**
+ * Returns `otherwise` if `read` throws. Timers call this, and an error in a timer would stop the
+ * process.
+ */
 function readOr<Value>(read: () => Value, otherwise: Value): Value {
   try {
     return read();
@@ -207,7 +209,7 @@ function readOr<Value>(read: () => Value, otherwise: Value): Value {
   }
 }
 
-/** Builds what follows the log of revocations and tells it to watchers. */
+/** Builds the components that read the revocation log and send its events to watch streams. */
 function buildWatch(
   parts: Pick<AuthorityParts, "clock" | "limits" | "store" | "maxStalenessMs">,
   overrides: AuthorityOptions["watch"],
@@ -231,7 +233,7 @@ function buildWatch(
   return { incidents, instances, hub, watchers };
 }
 
-/** Returns the maker of a memory store that keeps to the limits of the configuration. */
+/** Returns a factory for a memory store with the configured limits. */
 function memoryStoreWithin({
   memorySessionsMax: sessionsMax,
   memoryRequestsMax: requestsMax,

@@ -7,15 +7,15 @@ import type {
 } from "../telemetry/metrics-snapshot.js";
 import type { AuthorityParts } from "./parts.js";
 
-/** Reads the metrics of an authority where it keeps them. */
+/** Creates a source that collects metric values from the components of an authority instance. */
 export function createMetricsSource(parts: AuthorityParts): MetricsSource {
   let eventLoop = performance.eventLoopUtilization();
   return {
     calls: parts.measured.calls.durations,
     scripts: parts.measured.scripts,
     read: async () => {
-      // A store that is away has no sizes. Everything else is told all the same: it is then that
-      // somebody looks.
+      // If the store is unreachable, omit its sizes but still report the other metrics, because
+      // operators need them most during an outage.
       const sizes = await parts.store.measure().catch(() => []);
       const before = eventLoop;
       eventLoop = performance.eventLoopUtilization();

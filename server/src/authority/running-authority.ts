@@ -26,22 +26,21 @@ import { exportTelemetry, serveMetrics } from "./serve-metrics.js";
 import { readStats } from "./stats.js";
 
 /*
- * Starts and stops the parts of an authority, in this order.
+ * Starts and stops the components of an authority instance in the right order.
  *
- * Start: the store begins to connect, the hub begins to pull, and the server listens
- * whether or not anything answered: a replica without its Redis is alive, not ready, and
- * says UNAVAILABLE (S-47). Only a Redis that answers and is unsafely configured ends the start.
+ * Start: the store begins to connect, the hub begins to read the revocation log, and then the
+ * server listens, even if Redis has not responded. An instance without Redis is alive but not
+ * ready, and its calls fail with UNAVAILABLE (S-47). An unsafely configured Redis aborts the start.
  *
- * Drain: first readiness, so that no new traffic is sent here; then watchers are asked to
- * reconnect, spread over a window, and ended by their own handlers with UNAVAILABLE,
- * because a stream that the transport ends says CANCELLED, which clients do not retry;
- * then unary calls finish; only then is anything forced.
+ * Drain: the instance first reports that it is not ready, so that it gets no new traffic. It then
+ * asks its watch streams to reconnect, spread over a period. Their handlers end them with
+ * UNAVAILABLE, because a stream that the transport ends gets CANCELLED, which clients do not retry.
+ * Unary calls can then finish, and only after that are connections closed by force.
  *
- * Close: the handlers end their streams with a status, the server stops, and last the
- * store.
+ * Close: the handlers end their streams with a status, then the server stops, and then the store.
  */
 
-/** An authority from its start to its close. */
+/** Manages the lifecycle of an authority instance: start, drain and close. */
 export class RunningAuthority implements Authority {
   port = 0;
   address = "";
@@ -84,7 +83,9 @@ export class RunningAuthority implements Authority {
     return readStats(this.#parts);
   }
 
-  /** Starts everything and listens. Rejects where the address cannot be had, or the store not be used. */
+  /**
+   * Starts all components and listens. Rejects if binding the address or starting the store fails.
+   */
   async start(listen: ListenAddress): Promise<void> {
     const { settings, guards, certificates, store, hub, health, log, auditFile } = this.#parts;
     refuseExposure({
@@ -94,7 +95,7 @@ export class RunningAuthority implements Authority {
       hasCallers: this.hasCallers,
       dangerousPlaintext: this.#options.dangerousPlaintext === true,
     });
-    // Before the guards start: they would take the time of loading for an overload.
+    // Loading OpenTelemetry blocks the event loop, which running guards would mistake for overload.
     this.#export = await exportTelemetry(this.#parts, this.#options);
     settings.start();
     guards.start();
@@ -152,13 +153,13 @@ export class RunningAuthority implements Authority {
         resolve();
       });
     });
-    // Streams of health checks and reflection have no end of their own.
+    // Health and reflection streams never end by themselves, so `stopped` may never resolve.
     await within(deadline, Promise.race([stopped, this.#answered()]));
     await this.close();
     log.info({}, "shutdown complete");
   }
 
-  /** Resolves when the last unary call has been answered, and the answer had time to leave. */
+  /** Resolves when the last unary call has finished and its response has had time to be sent. */
   async #answered(): Promise<void> {
     await this.#parts.guards.overload.idle();
     await sleep(ANSWER_GRACE_MS);
@@ -171,7 +172,7 @@ export class RunningAuthority implements Authority {
     certificates?.stop();
     health.drain();
     watchers.close();
-    // The handlers end their streams with a status, which needs a moment to leave.
+    // Allow time to send the final status of each stream before the connections are closed.
     await sleep(STATUS_GRACE_MS);
     this.#server.forceShutdown();
     hub.stop();

@@ -8,8 +8,8 @@ import type { AuthorityParts } from "./parts.js";
 import { createMetricsSource } from "./read-metrics.js";
 
 /**
- * Serves the metrics of an authority where it was asked to. Rejects where that
- * would show them to unauthenticated peers.
+ * Starts the Prometheus endpoint if `metricsListen` is set. Rejects if that would expose the
+ * metrics to unauthenticated peers on the network.
  */
 export async function serveMetrics(
   parts: AuthorityParts,
@@ -34,8 +34,8 @@ export async function serveMetrics(
 }
 
 /**
- * Sends traces and metrics to a collector where it was asked to, and loads the SDK only then.
- * Rejects with a `RangeError` where an exporter refuses its variables.
+ * Starts the OTLP export if it is configured, and loads the OpenTelemetry SDK only in that case.
+ * Rejects with a `RangeError` if an exporter's environment variables are invalid.
  */
 export async function exportTelemetry(
   parts: AuthorityParts,
@@ -47,7 +47,7 @@ export async function exportTelemetry(
   try {
     return startOtlpExport(otlp, source, parts.log);
   } catch {
-    // The exporter's own error quotes the header or the endpoint, with its secret (S-44).
+    // The exporter's error quotes the header or the endpoint, which may contain a secret (S-44).
     throw new RangeError(
       "Cannot export telemetry: OTEL_EXPORTER_OTLP_ENDPOINT must be a URL, and " +
         "OTEL_EXPORTER_OTLP_HEADERS must be name=value pairs in printable ASCII. " +

@@ -3,17 +3,20 @@ import { SERVER_VERSION } from "../base/version.js";
 import type { AuthorityStats } from "../rpc/admin/admin-service.js";
 import type { AuthorityParts } from "./parts.js";
 
-/** Reads the stats after the deployment's id, which is as it was read last where the store is away. */
+/**
+ * Refreshes the deployment id and returns the stats. If the store is unreachable, the last id is
+ * used.
+ */
 export async function readStatsNow(parts: AuthorityParts): Promise<AuthorityStats> {
   try {
     await parts.deployment.read();
   } catch {
-    // GetStats answers while the store is away, when it is needed most.
+    // GetStats must work while the store is unreachable, because operators need it most then.
   }
   return readStats(parts);
 }
 
-/** Reads the counters and gauges that GetStats tells. */
+/** Reads the counters and gauges that GetStats returns. */
 export function readStats(parts: AuthorityParts): AuthorityStats {
   const { counters, hub, incidents } = parts;
   return {

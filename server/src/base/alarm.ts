@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "./clock.js";
 
-/** One timer for many deadlines: it runs no later than the earliest instant it was set to. */
+/** A single timer that serves many deadlines. It fires at the earliest time that was set. */
 export class Alarm {
   readonly #clock: Clock;
   readonly #run: () => void;
@@ -11,7 +11,10 @@ export class Alarm {
     this.#run = run;
   }
 
-  /** Runs at `atMs` of the monotonic clock, or earlier if it was set to earlier. Infinity: never. */
+  /**
+   * Schedules the callback for the monotonic time `atMs`, unless it is due earlier. Infinity is
+   * ignored.
+   */
   set(atMs: number): void {
     if (atMs === Infinity || (this.#pending !== undefined && this.#pending.atMs <= atMs)) {
       return;
@@ -24,7 +27,7 @@ export class Alarm {
     this.#pending = { atMs, timer };
   }
 
-  /** Runs no more until it is set again. */
+  /** Cancels the pending callback, if there is one. */
   cancel(): void {
     this.#pending?.timer.cancel();
     this.#pending = undefined;

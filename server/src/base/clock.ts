@@ -1,18 +1,20 @@
-/** A pending timer. Cancelling twice, or after it ran, does nothing. */
+/** A pending timer. Cancelling it twice, or after it has fired, has no effect. */
 export interface Timer {
   cancel(): void;
 }
 
 /**
- * The source of time. It is passed in, so that a test decides what time it is and no test
- * sleeps. Timers never keep the process alive.
+ * A source of time and timers. Tests pass their own clock to control time instead of sleeping.
+ * Timers never keep the process alive.
  */
 export interface Clock {
-  /** Milliseconds from an arbitrary start, never going back. */
+  /** Returns the milliseconds since an arbitrary starting point. The value never decreases. */
   monotonicMs(): number;
-  /** Milliseconds since the Unix epoch. It may jump. */
+  /**
+   * Returns the milliseconds since the Unix epoch. The value jumps if the system clock is changed.
+   */
   wallMs(): number;
-  /** Runs `run` once, `delayMs` from now. */
+  /** Calls `run` once after `delayMs` milliseconds. */
   setTimer(delayMs: number, run: () => void): Timer;
 }
 

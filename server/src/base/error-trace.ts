@@ -1,16 +1,15 @@
 /*
- * Picks from an error that nobody expected what may be logged: its class and the places
- * in the code it passed through.
+ * Extracts the parts of an unexpected error that are safe to log: its class and its stack frames.
  *
- * Its message and its `name` are data, which may quote a token or a host (S-44), and both
- * stand at the head of its stack. So everything up to the end of the message is cut off,
- * because a message can look like frames. Where the message is not found in the stack,
- * somebody has changed it, and nothing of the stack is told.
+ * The error's `message` and `name` may contain a token or a host (S-44), and both appear at the
+ * start of the stack. A message can also look like stack frames, so everything up to the end of the
+ * message is removed. If the stack does not contain the message, the message was changed later, and
+ * no frames are returned.
  */
 
 const FRAME = /^ {4}at .{1,300}$/;
 
-// Enough to find the place, and no more than fits in a line.
+// Six frames are enough to locate the error, and they keep the log line short.
 const FRAMES_MAX = 6;
 
 /** Returns the class of a thrown value and at most `framesMax` frames of its stack. */

@@ -2,25 +2,25 @@ import { statSync } from "node:fs";
 
 import { systemClock } from "./clock.js";
 
-/** Stops watching. Stopping twice does nothing. */
+/** A running file watch. Stopping it twice has no effect. */
 export interface FileWatch {
   stop(): void;
 }
 
-/** The time for which files must have been left alone before they are read. */
+/** The time for which the files must be unchanged before a change is reported. */
 const SETTLE_MS = 250;
 
 /**
- * Calls back when one of some files has changed. It goes through `paths` at every interval.
+ * Polls files and calls `onChange` when any of them has changed. `paths` is iterated again at every
+ * poll. Polling never keeps the process alive.
  *
- * Notices of the operating system are quicker, but they follow an inode: a file
- * that is replaced by renaming, or a symbolic link that is turned, as Kubernetes
- * does with mounted secrets, is lost to them. Node's own `watchFile` forgets what
- * changes before its first look. Looking never keeps the process alive.
+ * File system notifications would be faster, but they follow an inode. They miss a file that is
+ * replaced by a rename, or a symlink that is repointed, as Kubernetes does with mounted secrets.
+ * Node's `watchFile` misses changes that happen before its first poll.
  *
- * A file that is written in place is empty or half of itself for a moment, and half
- * a list of callers is a list of callers. So a change is told of only when two looks
- * a quarter of a second apart have seen the same, and once for all of the files.
+ * A file that is written in place is briefly incomplete, and a truncated list of callers can still
+ * be valid. So a change is reported only after two polls 250 ms apart have seen the same state, and
+ * only once for all files.
  */
 export function watchFiles(
   paths: Iterable<string>,
@@ -48,14 +48,14 @@ export function watchFiles(
   };
 }
 
-/** Returns a text that differs once a file has been written to or replaced. */
+/** Returns a fingerprint that changes when any of the files is written to or replaced. */
 export function stateOf(paths: Iterable<string>): string {
   const states = [...paths].map((path) => {
     try {
       const { ino, size, ctimeMs } = statSync(path);
       return `${ino} ${size} ${ctimeMs}`;
     } catch {
-      // The reason is told by whoever reads the file.
+      // The code that reads the file reports the error.
       return "";
     }
   });

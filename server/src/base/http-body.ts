@@ -2,7 +2,7 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 
 import { systemClock } from "./clock.js";
 
-/** The largest request body that an HTTP listener takes. */
+/** The largest request body that an HTTP listener accepts. */
 export const BODY_BYTES_MAX = 1024 * 1024;
 
 /** The time that a client which is still sending has to read the response, in ms. */

@@ -1,8 +1,8 @@
 /** An address to listen on. */
 export interface ListenAddress {
-  /** An IP address or a host name; IPv6 without brackets. */
+  /** An IP address or a host name. Write an IPv6 address without brackets. */
   readonly host: string;
-  /** 0: any free port. */
+  /** The TCP port, or 0 to pick a free port. */
   readonly port: number;
 }
 

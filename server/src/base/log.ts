@@ -1,8 +1,9 @@
 /**
- * Takes the server's own sentences: one line an entry, fields before prose.
+ * The logger of the server. As in pino, each method takes the structured fields first and the
+ * message second.
  *
- * Only ids may be given to it. Tokens, token digests and the driver's errors
- * (they carry command arguments) never are (S-46).
+ * The server logs ids, but never tokens, token digests or errors of the Redis driver, which contain
+ * command arguments (S-46).
  */
 export interface Log {
   debug(fields: LogFields, message: string): void;
@@ -11,7 +12,7 @@ export interface Log {
   error(fields: LogFields, message: string): void;
 }
 
-/** The fields of an entry, by name. */
+/** The structured fields of a log entry. */
 type LogFields = Readonly<Record<string, string | number | boolean | undefined>>;
 
 /** A log that drops every entry. */
@@ -23,5 +24,5 @@ export const silentLog: Log = {
 };
 
 function ignore(): void {
-  // Nobody listens.
+  // The entry is dropped.
 }

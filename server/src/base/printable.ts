@@ -1,5 +1,5 @@
-// A terminal obeys escape sequences in a caller's text (S-45). Bidirectional marks reorder the
-// letters around them, so that a line reads as something else.
+// A terminal executes escape sequences in text that a caller supplied (S-45). Bidirectional marks
+// reorder the surrounding characters, which can make a line appear to say something else.
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
 /** Replaces each control or format character, line breaks included, with a dot. */
@@ -7,7 +7,9 @@ export function printable(text: string): string {
   return text.replace(UNPRINTABLE, "\u00b7");
 }
 
-/** Escapes the control and format characters that `JSON.stringify` leaves. The value is unchanged. */
+/**
+ * Escapes the control and format characters that `JSON.stringify` leaves. The value is unchanged.
+ */
 export function printableJson(json: string): string {
   return json.replace(UNPRINTABLE, (found) =>
     found < " " ? found : found.split("").map(escapeCodeUnit).join(""),

@@ -1,7 +1,7 @@
-/** Anything that looks like a session or a recovery token, whole or cut short, or like a SHA-256. */
+/** Matches a complete or truncated session or recovery token, or a SHA-256 digest in hex. */
 const SECRET = /ccr?1_[0-9A-Za-z]+|(?<![0-9a-f])[0-9a-f]{64}(?![0-9a-f])/g;
 
-/** Replaces whatever in a text looks like a token or its digest. */
+/** Replaces anything that looks like a token or a token digest with "[redacted]". */
 export function redact(text: string): string {
   return text.replace(SECRET, "[redacted]");
 }

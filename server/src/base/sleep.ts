@@ -1,6 +1,6 @@
 /**
- * Resolves after `delayMs`. Unlike a clock's timers it keeps the process alive:
- * it is for the last steps of a shutdown, when nothing else does.
+ * Resolves after `delayMs`. Unlike the timers of a `Clock`, this keeps the process alive, which the
+ * last steps of a shutdown need.
  */
 export async function sleep(delayMs: number): Promise<void> {
   await new Promise<void>((resolve) => {

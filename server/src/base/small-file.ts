@@ -2,8 +2,8 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 
 /**
- * The error of a file that was not read. `why` fits after "it", as in "cannot be read
- * (ENOENT)", and quotes nothing of the file.
+ * Thrown if a file cannot be read. `why` is phrased to follow "it", as in "cannot be read
+ * (ENOENT)", and never quotes the file's content.
  */
 export class UnreadableFileError extends Error {
   override readonly name = "UnreadableFileError";
@@ -16,11 +16,11 @@ export class UnreadableFileError extends Error {
 }
 
 /**
- * Reads a file that a person has named. Throws an `UnreadableFileError` if it is no regular
- * file or larger than `bytesMax`.
+ * Reads a file that the operator has configured. Throws an `UnreadableFileError` if it is not a
+ * regular file or is larger than `bytesMax`.
  *
- * The process that reads it serves meanwhile: a pipe would have it wait for a writer that
- * never comes, and a large file named by mistake would fill its memory.
+ * These checks protect a running server: reading a pipe could block it forever, and a large file
+ * named by mistake could exhaust its memory.
  */
 export function readSmallFile(path: string, bytesMax: number): Buffer {
   try {

@@ -1,43 +1,46 @@
 import { Alarm } from "./alarm.js";
 import type { Clock } from "./clock.js";
 
-/** The lines that may follow each other at once; a state that flaps has no more than these. */
+/** The number of reports that may be made in a burst before the rate limit applies. */
 const BURST = 5;
 
-/** The time in which one more line may be told, in ms. It bounds a state that goes on flapping. */
+/** After a burst, one more report is allowed per this interval, in ms. */
 const REFILL_MS = 15_000;
 
-/** The time after which a trouble that stays is told again, in ms. */
+/** The interval at which a continuing problem is reported again, in ms. */
 const REPEAT_MS = 60_000;
 
-/** A state as it is to be told. */
+/** A state that should be logged. */
 export interface ReportedState {
-  /** The trouble; undefined: all is well. */
+  /** The current problem, or undefined if the state is healthy. */
   readonly trouble: string | undefined;
-  /** The time since all was well, in ms; where all is well now, the time until it was again. */
+  /**
+   * The duration of the current problem in ms, or of the previous one if the state is now healthy.
+   */
   readonly troubledMs: number;
-  /** True if nothing was told before. */
+  /** True for the first report. */
   readonly isFirst: boolean;
-  /** True if the state told last is the same. */
+  /** True if the previous report had the same state. */
   readonly isRepeat: boolean;
-  /** The changes since the last telling that were not told, because there were too many. */
+  /** The number of changes that the rate limit has suppressed since the previous report. */
   readonly changesUntold: number;
 }
 
 /**
- * Tells each change of a state once, and a trouble that stays every minute, as long as it is noted.
+ * Reports each change of a state once. A continuing problem is reported again every minute, as long
+ * as `note` keeps being called.
  *
- * At most 5 lines come at once, and after them one every 15 s. What is held back is told once
- * there is a line for it, whether or not the state is noted again: the last line is always true.
+ * Reports are limited to a burst of 5 and then one every 15 s. A suppressed change is reported as
+ * soon as the limit allows, even without another `note`, so the log ends with the current state.
  */
 export class StateReport {
   readonly #clock: Clock;
   readonly #logState: (state: ReportedState) => void;
-  /** Wakes the report when there is a line for what it held back. */
+  /** Fires when the rate limit allows a suppressed change to be reported. */
   readonly #alarm: Alarm;
-  /** The state noted last; null: none was yet. */
+  /** The most recently noted state, or null before the first `note`. */
   #state: string | undefined | null = null;
-  /** The state told last; null: none was yet. */
+  /** The most recently reported state, or null before the first report. */
   #logged: string | undefined | null = null;
   #loggedAtMs = 0;
   #changedAtMs = 0;
@@ -57,7 +60,9 @@ export class StateReport {
     });
   }
 
-  /** Notes the state as it is: the trouble, or undefined where all is well, since when. */
+  /**
+   * Records the current problem, or undefined if there is none. `sinceMs` is when that state began.
+   */
   note(trouble: string | undefined, sinceMs = this.#clock.monotonicMs()): void {
     if (trouble !== this.#state) {
       this.#changesUntold += 1;
@@ -68,7 +73,7 @@ export class StateReport {
     this.#logChange();
   }
 
-  /** Tells nothing from now on. */
+  /** Stops all further reports. */
   stop(): void {
     this.#isStopped = true;
     this.#alarm.cancel();

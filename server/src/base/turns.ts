@@ -1,20 +1,20 @@
 /**
- * Does the work on one key one after the other, in the order it was asked for. It holds
- * nothing for a key on which nobody works.
+ * Runs asynchronous tasks with the same key one at a time, in the order of submission. A key uses
+ * no memory once its tasks have finished.
  */
 export class Turns {
   readonly #last = new Map<string, Promise<void>>();
 
   /**
-   * The number of keys that are worked on.
+   * The number of keys with a running or queued task.
    *
-   * @internal A test sees by it that nothing is left behind.
+   * @internal Tests use it to check that no key is leaked.
    */
   get size(): number {
     return this.#last.size;
   }
 
-  /** Does the work when all work on the key that was asked for before has settled. */
+  /** Runs `work` after all earlier tasks with the same key have settled. */
   async take<Result>(key: string, work: () => Promise<Result>): Promise<Result> {
     const result = (this.#last.get(key) ?? Promise.resolve()).then(work);
     const settled = result.then(ignore, ignore);
@@ -28,5 +28,5 @@ export class Turns {
 }
 
 function ignore(): void {
-  // Whoever asked for the work is told how it ended.
+  // The caller of `take` receives the result or the error.
 }

@@ -1,6 +1,6 @@
 import { systemClock } from "./clock.js";
 
-/** Resolves when `work` does, or at the deadline, on the monotonic clock of the process. */
+/** Waits for `work`, but no longer than until `deadlineMs` on the process's monotonic clock. */
 export async function within(deadlineMs: number, work: Promise<void>): Promise<void> {
   const leftMs = Math.max(0, deadlineMs - systemClock.monotonicMs());
   await new Promise<void>((resolve, reject) => {

@@ -7,9 +7,9 @@ import { readSecretFile } from "../base/text.js";
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
 import { name } from "./fields.js";
 
-/** Keys of one file: a new one each month, for the longest life of a session and more. */
+/** The maximum number of keys. It allows a monthly rotation over the longest session lifetime. */
 const ENCRYPTION_KEYS_MAX = 16;
-/** A key is one short line; a larger file is another file. */
+/** A key is one short line, so a larger file must have been named by mistake. */
 const KEY_FILE_BYTES_MAX = 1024;
 const KEY_IN_BASE64 = /^[A-Za-z0-9+/]{43}=$/;
 
@@ -20,8 +20,8 @@ export const encryptionSchema = z.strictObject({
 });
 
 /**
- * Reads the keys. Throws a `RangeError` that names the entry, and neither content nor path: a key
- * may stand there by mistake.
+ * Reads the encryption keys. Throws a `RangeError` that names the invalid entry. The error omits
+ * the file's content and also its path, because the key itself may have been entered as the path.
  */
 export function readKeyring(
   section: z.output<typeof encryptionSchema> | undefined,

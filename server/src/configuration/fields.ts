@@ -3,23 +3,23 @@ import { z } from "zod";
 import { formatDuration, parseDuration } from "../base/duration.js";
 
 /*
- * The kinds of value in the configuration file. Each states its bound in the words
- * that the error for it ends with: "it must be …". The tables of the documents
- * read the same words from its metadata.
+ * The value types of the configuration file. Each describes its allowed values in a phrase that
+ * completes "it must be …" in an error. The reference tables read that phrase from its metadata.
  */
 
-// As rpc/rules/field-rules.ts has it, and halves of a pair, which no request can bring.
+// The characters that rpc/rules/field-rules.ts rejects, plus lone surrogates, which cannot occur in
+// a request.
 const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\ufffd\p{Cs}]/u;
 
-/** The least and the greatest value. */
+/** An inclusive range of allowed values. */
 export interface Bounds {
   readonly min: number;
   readonly max: number;
 }
 
-/** The least and the greatest duration, in ms. */
+/** An inclusive range of allowed durations, in ms. */
 export interface DurationBounds extends Bounds {
-  /** The meaning of 0, where 0 is allowed although it is below `min`. */
+  /** If set, 0 is allowed although it is below `min`, and this phrase describes its meaning. */
   readonly zero?: string;
 }
 
@@ -41,7 +41,7 @@ export function whole({ min, max }: Bounds): z.ZodType<number> {
   return z.int({ error }).min(min, { error }).max(max, { error }).meta({ bound: error });
 }
 
-/** The name of a policy or a caller. It stands in logs and metrics. */
+/** The name of a policy or a caller. Its characters are restricted because it appears in logs. */
 export function name(): z.ZodType<string> {
   const error = "1 to 64 characters from A-Z a-z 0-9 _ . -";
   return z
@@ -50,7 +50,7 @@ export function name(): z.ZodType<string> {
     .meta({ bound: error });
 }
 
-/** A tenant's id, as requests name it. */
+/** A tenant id, with the same rules as in a request. */
 export function tenantId(): z.ZodType<string> {
   const error = "1 to 128 bytes of UTF-8 without control characters";
   return z

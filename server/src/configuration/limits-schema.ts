@@ -11,8 +11,8 @@ import {
 } from "./limits.js";
 
 /**
- * The `limits` section: rates, queues and counts. A file names those it changes;
- * `resolveLimits` fills in the rest.
+ * The `limits` section of the configuration file. It lists only the limits that it overrides, and
+ * `resolveLimits` supplies the defaults.
  */
 export const limitsSchema = z
   .strictObject(

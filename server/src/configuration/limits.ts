@@ -1,15 +1,13 @@
 import { formatDuration } from "../base/duration.js";
 
 /*
- * Every bound of the process that an operator may move: the `limits` section of
- * the configuration file. The schema of the file, the defaults and the table in
- * docs/reference/limits.md are made from the one table here. A key of the file is the name in
- * this table in snake_case: search for the name in camelCase.
+ * The limits that an operator can set in the `limits` section of the configuration file. The file's
+ * schema, the defaults and the table in docs/reference/limits.md are all generated from the table
+ * below. Its names are in camelCase, while the file's keys are in snake_case.
  *
- * The limits of a caller protect callers from each other. Without a callers
- * configuration nobody is told apart: everything on this machine is one address,
- * and it may do everything. So the defaults of those limits hold only where
- * callers are configured; a value in the file always holds.
+ * Per-caller limits protect callers from each other. Without configured callers, all local programs
+ * count as one caller with full access, so these limits are off by default. A value that is set in
+ * the file always applies.
  */
 
 /** One limit. */
@@ -17,13 +15,13 @@ interface LimitDefinition {
   readonly default: number;
   readonly min: number;
   readonly max: number;
-  /** The things that are counted. */
+  /** A description of the quantity that is limited. */
   readonly unit: string;
-  /** The answer above it, and the cost of moving it. */
+  /** A description of what happens when the limit is exceeded. */
   readonly meaning: string;
-  /** True: 0 switches it off. */
+  /** Set if the value 0 disables the limit. */
   readonly zeroIsOff?: true;
-  /** True: the default holds only where callers are configured. */
+  /** Set if the default applies only when callers are configured. */
   readonly perCaller?: true;
 }
 
@@ -32,7 +30,7 @@ const MIB = 1024 * 1024;
 const off = { min: 0, zeroIsOff: true } as const;
 const perCaller = { ...off, perCaller: true } as const;
 
-// Every name ends with what it bounds; a time in ms ends with Ms.
+// The name of a duration must end with Ms, because `isDuration` and `fileKeyOf` rely on that.
 const definitions = {
   connectionsMax: {
     default: 10_000,
@@ -282,24 +280,24 @@ const definitions = {
   },
 } as const satisfies Readonly<Record<string, LimitDefinition>>;
 
-/** The name of a limit. In the file it is written in snake_case, see `fileKeyOf`. */
+/** The name of a limit. The configuration file uses its snake_case form. */
 export type LimitName = keyof typeof definitions;
 
-/** Every limit with its value. */
+/** The value of every limit, by its name. */
 export type Limits = Readonly<Record<LimitName, number>>;
 
-/** Every limit, by name. */
+/** The definition of every limit, by its name. */
 export const LIMITS: Readonly<Record<LimitName, LimitDefinition>> = definitions;
 
 /** The names, in the order of the table. */
 export const LIMIT_NAMES: readonly LimitName[] = Object.keys(definitions).filter(isLimitName);
 
-/** The limits that a file or a program sets. */
+/** Values that override the default limits. Durations are in ms. */
 export type LimitOverrides = Partial<Limits>;
 
 /**
- * Fills in what is not given. Throws a RangeError that names limit and bound for a
- * value that the schema would refuse.
+ * Returns all limits, with defaults for those that are not given. Throws a `RangeError` that names
+ * the limit and its range if a value is invalid.
  */
 export function resolveLimits(
   given: LimitOverrides,
@@ -319,7 +317,7 @@ export function resolveLimits(
   );
 }
 
-/** A setting as the file names it: in snake_case, a duration without its unit. */
+/** Converts a setting's name to its key in the file: snake_case, without an `Ms` suffix. */
 export function fileKeyOf(name: string): string {
   return name.replace(/Ms$/, "").replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
@@ -329,7 +327,7 @@ export function isDuration(name: LimitName): boolean {
   return name.endsWith("Ms");
 }
 
-/** A value as the file would write it. */
+/** Formats a limit's value as it is written in the configuration file. */
 export function formatLimit(name: LimitName, value: number): string {
   return isDuration(name) ? formatDuration(value) : String(value);
 }
@@ -342,7 +340,10 @@ function isLimitName(name: string): name is LimitName {
   return name in definitions;
 }
 
-/** A value for each limit. Written out, so that the compiler knows that none is missing. */
+/**
+ * Computes a value for each limit. The keys are spelt out so that the compiler detects a missing
+ * one.
+ */
 function mapLimits<Value>(
   make: (definition: LimitDefinition, name: LimitName) => Value,
 ): Record<LimitName, Value> {

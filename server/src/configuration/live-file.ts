@@ -5,55 +5,58 @@ import { readTextFile } from "../base/text.js";
 import { isBlank } from "./parse-yaml.js";
 import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";
 
-/** The file, and the function that makes settings of it. */
+/** The file to watch, and the function that builds settings from its text. */
 interface LiveFileOptions<Settings> {
   readonly path: string;
-  /** Makes the settings, whole. An error refuses the file. It calls `follow` before it reads another. */
+  /**
+   * Builds the complete settings, or throws to reject the file. It must call `follow` before it
+   * reads any other file, so that a change to that file also causes a reload.
+   */
   readonly build: (
     text: string,
     before: Settings | undefined,
     follow: (path: string) => void,
   ) => Settings;
-  /** Called with each change, before anything else can happen. */
+  /** Called synchronously after the settings have been replaced. */
   readonly onChange?: (() => void) | undefined;
   readonly log: Log;
 }
 
-/** The time between two looks at the file. An operator who cannot wait sends SIGHUP. */
+/** The interval at which the file is polled for changes. SIGHUP reloads it immediately. */
 const POLL_MS = 1000;
 
 /**
- * The settings of one configuration file, as the file is now.
+ * The current settings from a configuration file, which is reloaded when it changes.
  *
- * A change replaces all of them or none: a file with a mistake leaves the process as it
- * was, and one line of the log says why. A reader asks for `current` each time. Over an
- * `await` it keeps no part that it compares with another: the two may be of two files.
+ * A reload is atomic. If the file is invalid, the previous settings stay in effect and the reason
+ * is logged once. Read `current` on every use, and do not combine values that were read before and
+ * after an `await`, because they may come from different versions of the file.
  */
 export class LiveFile<Settings> {
   readonly #options: LiveFileOptions<Settings>;
   #current: Settings;
-  /** The text that was last tried, taken or refused, so that nothing is said of it twice. */
+  /** The text of the last load attempt, successful or not, so that it is not logged twice. */
   #tried: string;
-  /** The other files of that try, each with its state before it was read. */
+  /** The other files that the last load attempt read, each with its fingerprint before the read. */
   readonly #others = new Map<string, string>();
   #watch: FileWatch | undefined;
 
-  /** Reads the file. Throws a `ConfigurationFileError` where it cannot be used. */
+  /** Reads the file. Throws a `ConfigurationFileError` if it is unreadable or invalid. */
   constructor(options: LiveFileOptions<Settings>) {
     this.#options = options;
     this.#tried = readText(options.path);
     this.#current = this.#build(this.#tried, undefined);
   }
 
-  /** The settings of the last text that made sense. */
+  /** The settings from the last valid version of the file. */
   get current(): Settings {
     return this.#current;
   }
 
   /**
-   * Follows the file from now on.
+   * Starts watching the file for changes.
    *
-   * @public Called as a `LiveSettings`.
+   * @public Called through the `LiveSettings` interface.
    */
   start(): void {
     const paths = {
@@ -67,15 +70,15 @@ export class LiveFile<Settings> {
   }
 
   /**
-   * Stops following it.
+   * Stops watching the file.
    *
-   * @public Called as a `LiveSettings`.
+   * @public Called through the `LiveSettings` interface.
    */
   stop(): void {
     this.#watch?.stop();
   }
 
-  /** Reads the file again, where it or one that it names has changed. Never throws. */
+  /** Reloads the settings if the file, or a file that it refers to, has changed. Never throws. */
   reload(): void {
     const { log, onChange, path } = this.#options;
     try {
@@ -84,7 +87,7 @@ export class LiveFile<Settings> {
       if (text === this.#tried && areOthersSame) return;
       this.#others.clear();
       this.#tried = text;
-      // An editor that writes in place begins with this, and it would be the default of everything.
+      // An editor that writes in place first empties the file, which would reset every setting.
       if (isBlank(text)) throw new ConfigurationFileError(`Cannot use ${path}: it is empty`);
       this.#current = this.#build(text, this.#current);
       onChange?.();

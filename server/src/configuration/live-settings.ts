@@ -5,31 +5,33 @@ import { parseConfigurationFile } from "./read-file.js";
 import { buildSettings, defaultSettings, type Settings } from "./settings.js";
 import { noticesOf, warningsOf } from "./warnings.js";
 
-/** Doubts that the log is told of, of one reading of the file: `config check` says all. */
+/**
+ * The maximum number of warnings that one load of the file logs. `config check` lists all of them.
+ */
 const WARNINGS_LOGGED_MAX = 10;
 
-/** The settings as they are now, of a file or of none. */
+/** The current settings, from the configuration file or from the defaults. */
 export interface LiveSettings {
   readonly current: Settings;
-  /** Follows the file, where there is one. */
+  /** Starts watching the configuration file, if there is one. */
   start(): void;
   stop(): void;
-  /** Reads the file again. Never throws: a file with a mistake changes nothing. */
+  /** Reloads the file. Never throws; an invalid file leaves the settings unchanged. */
   reload(): void;
 }
 
 /** The source of the settings. */
 interface SettingsSource {
-  /** The configuration file; undefined: there is none. */
+  /** The path of the configuration file, if there is one. */
   readonly path: string | undefined;
-  /** The policies without a file. */
+  /** The policies to use if there is no configuration file. */
   readonly policies: PolicyOverrides;
-  /** Called with each change, before anything else can happen. */
+  /** Called synchronously after the settings have been replaced. */
   readonly onChange?: () => void;
   readonly log: Log;
 }
 
-/** Reads the settings. Throws where the file cannot be used. */
+/** Reads the settings. Throws if the file is unreadable or invalid. */
 export function openSettings(source: SettingsSource): LiveSettings {
   const { path, policies, log, onChange } = source;
   if (path !== undefined) {
@@ -63,5 +65,5 @@ function logWarnings(doubts: readonly string[], { log, path }: SettingsSource): 
 }
 
 function ignore(): void {
-  // There is no file to follow.
+  // There is no file to watch.
 }

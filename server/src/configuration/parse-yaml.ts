@@ -12,9 +12,9 @@ export class YamlFault extends Error {
   }
 }
 
-/** Bounds the time of parsing. A file of 4 MiB has fewer, unless it is mostly blank lines. */
+/** Limits the parsing time. A 4 MiB file has fewer tokens, unless it is mostly blank lines. */
 const TOKENS_MAX = 1_500_000;
-/** Bounds its memory: the syntax tree of this many entries fits a heap of 512 MB. */
+/** Limits the parser's memory. The syntax tree of this many entries fits in a 512 MB heap. */
 const ENTRIES_MAX = 350_000;
 /** The marks that begin an entry or a collection. */
 const ENTRY_MARKS: ReadonlySet<string> = new Set(["-", ",", ":", "?", "[", "{"]);
@@ -41,7 +41,7 @@ const HINTS: Readonly<Partial<Record<ErrorCode, string>>> = {
 
 /**
  * Parses one YAML document in bounded time and memory, and returns its root.
- * Throws a `YamlFault` for the first syntax error, and for a text beyond a limit.
+ * Throws a `YamlFault` for the first syntax error, and if the text exceeds a limit.
  */
 export function parseDocumentRoot(text: string): ParsedNode | null {
   refuseTooManyTokens(text);

@@ -15,43 +15,43 @@ const DAY_MS = 24 * 60 * MINUTE_MS;
 
 /** The bounds of a policy's durations, in ms. */
 export const POLICY_DURATIONS = {
-  // Below a second, a session would die between two requests of one page.
+  // With less than a second, a session could expire between two requests for the same page.
   idleTimeoutMs: { min: SECOND_MS, max: 400 * DAY_MS, zero: "no timeout" },
-  // 400 days is what browsers allow a cookie.
+  // Browsers limit the lifetime of a cookie to 400 days.
   absoluteTimeoutMs: { min: SECOND_MS, max: 400 * DAY_MS },
   touchIntervalMs: { min: 0, max: 10 * MINUTE_MS },
-  // A previous token that lives longer is a second session.
+  // With a longer grace period, the previous token would in effect be a second session.
   rotationGraceMs: { min: 0, max: 10 * MINUTE_MS },
   recoveryWindowMs: { min: 0, max: DAY_MS },
-  // At least as long as a request is remembered, so that a repeat still finds what it repeats.
+  // Request ids are remembered for 10 minutes, and an idempotent retry must still find the record.
   retentionMs: { min: 10 * MINUTE_MS, max: 30 * DAY_MS },
-  // Above a day, nobody would call it fresh.
+  // An authentication that is more than a day old is not recent by any standard.
   maxAuthAgeMs: { min: SECOND_MS, max: DAY_MS, zero: "no limit" },
 } as const satisfies Readonly<Record<string, DurationBounds>>;
 
 /**
- * The bounds of a subject's sessions. The create script looks at as many ids as the limit, and
- * a few more (S-42).
+ * The range of `max_sessions_per_subject`. It is capped because the Redis script that creates a
+ * session examines slightly more session ids than this limit (S-42).
  */
 export const SESSIONS_PER_SUBJECT: Bounds = { min: 0, max: 500 };
 
-/** The bounds of a subject's sessions on one device. One step of a creation ends 10 at most. */
+/** The range of `max_sessions_per_device`. One step of a creation evicts at most 10 sessions. */
 export const SESSIONS_PER_DEVICE: Bounds = { min: 0, max: 10 };
 
-/** The bounds of a history. An update copies all of it inside Redis: 100 kB at most. */
+/** The range of `history_versions`. Each update copies the whole history in Redis, up to 100 kB. */
 export const HISTORY_VERSIONS: Bounds = { min: 0, max: 10 };
 
-/** The bounds of an assurance level. */
+/** The range of an authenticator assurance level (AAL). */
 export const ASSURANCE_LEVEL: Bounds = { min: 0, max: 3 };
 
-/** The bounds of the compared bits of an IPv4 address. */
+/** The range of the IPv4 prefix length that a binding compares. */
 export const IP_PREFIX_V4: Bounds = { min: 0, max: 32 };
-/** The bounds of the compared bits of an IPv6 address. */
+/** The range of the IPv6 prefix length that a binding compares. */
 export const IP_PREFIX_V6: Bounds = { min: 0, max: 128 };
 
 const bindingMode = z.enum(BINDING_MODES);
 
-/** The reason that a limit of a device needs one of the subject, as a bound. */
+/** Completes "it must be" in the error for a per-device limit without a per-subject limit. */
 export const DEVICE_LIMIT_BOUND =
   "0 if max_sessions_per_subject is 0, because a per-device limit needs a per-subject limit";
 
@@ -84,31 +84,33 @@ const policySchema = z
     error: `it must be ${DEVICE_LIMIT_BOUND}`,
   });
 
-/** The settings of one policy that are given. */
+/** The settings of one policy that differ from the inherited ones. */
 export type PolicyOverride = Partial<Omit<SessionPolicy, "binding">> & {
   readonly binding?: Partial<SessionPolicy["binding"]>;
 };
 
-/** Policies as they are given, by name. */
+/** Custom policies, and changes to the built-in policies, by policy name. */
 export type PolicyOverrides = Readonly<Record<string, PolicyOverride>>;
 
 /**
- * Fills in what a policy leaves out: as in the shipped policy of its name, and in the default one
- * where none has it.
+ * Fills in a policy's omitted settings from the built-in policy of the same name, or from the
+ * default policy if no built-in policy has that name.
  */
 export function completePolicy(name: string, override: PolicyOverride): SessionPolicy {
   const shipped = SHIPPED_POLICIES.get(name) ?? DEFAULT_POLICY;
   return { ...shipped, ...override, binding: { ...shipped.binding, ...override.binding } };
 }
 
-/** True if a policy limits the sessions of a device, and nothing bounds how many to search. */
+/**
+ * True if finding a device's sessions would search an unlimited number of the subject's sessions.
+ */
 export function hasUnboundedSearch(policy: SessionPolicy): boolean {
   return policy.maxSessionsPerDevice > 0 && policy.maxSessionsPerSubject === 0;
 }
 
 /**
- * Fills in and checks the named policies. The shipped ones are always among them and may be
- * given to change them. Throws an error that names policy, setting and bound.
+ * Completes and validates the given policies. The result always includes the built-in policies,
+ * which `overrides` can change. Throws an error that names the policy, the setting and its range.
  */
 export function resolvePolicies(overrides: PolicyOverrides): ReadonlyMap<string, SessionPolicy> {
   const policies = new Map(SHIPPED_POLICIES);

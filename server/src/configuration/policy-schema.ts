@@ -13,7 +13,7 @@ import {
   SESSIONS_PER_SUBJECT,
 } from "./policies.js";
 
-/** A policy as it is written. `completePolicy` says what a key is that it leaves out. */
+/** A policy in the configuration file. `completePolicy` supplies the values of omitted keys. */
 export const policySchema = z.strictObject({
   idle_timeout: duration(POLICY_DURATIONS.idleTimeoutMs)
     .optional()
@@ -108,7 +108,7 @@ export const policySchema = z.strictObject({
 /** One policy of the file. */
 export type PolicyEntry = z.output<typeof policySchema>;
 
-/** Names a policy's settings as the rest of the server does, those alone that were written. */
+/** Converts the keys that a policy sets in the file to the server's camelCase names. */
 export function toPolicyOverride(entry: PolicyEntry): PolicyOverride {
   return written({
     idleTimeoutMs: entry.idle_timeout,
@@ -139,7 +139,7 @@ export function toPolicyOverride(entry: PolicyEntry): PolicyOverride {
 
 type Written<Settings> = { [Name in keyof Settings]?: Exclude<Settings[Name], undefined> };
 
-/** Leaves out what is undefined, so that it replaces nothing. */
+/** Removes undefined properties, so that they do not overwrite inherited values. */
 function written<Settings extends Readonly<Record<string, unknown>>>(
   settings: Settings,
 ): Written<Settings> {

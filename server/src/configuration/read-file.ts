@@ -6,25 +6,30 @@ import { quoteValue } from "./spellings.js";
 import { keysAt, toInput } from "./yaml-input.js";
 import { readYamlTree, SECRET_KEY, type YamlValue } from "./yaml-tree.js";
 
-/** A mistake in the configuration file: key, value and bound, for the person who made it. */
+/** An invalid configuration file. The message is safe to show to the operator. */
 export class ConfigurationFileError extends Error {
   override readonly name = "ConfigurationFileError";
 }
 
-/** Far more than ten thousand tenants take; a larger file is not a configuration. */
+/** The maximum file size. It is far more than 10,000 tenants need. */
 export const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
-/** The unknown keys that one error names. */
+/** The maximum number of unknown keys that one error lists. */
 const KEYS_SHOWN_MAX = 5;
 /** A key of any other form is not shown: it may be a line of a secret file, named by mistake. */
 const PRINTABLE_KEY = /^(?:[\p{L}\p{N}_ .:-]{1,32}|[a-z_]{1,64})$/u;
 
-/** Reads the text of a configuration file. Throws a `ConfigurationFileError` for the first mistake. */
+/**
+ * Reads the text of a configuration file. Throws a `ConfigurationFileError` for the first mistake.
+ */
 export function parseConfigurationFile(text: string): ConfigurationFile {
   return parseYaml(text, fileSchema);
 }
 
-/** Reads a text of YAML by a schema. Throws a `ConfigurationFileError` for the first mistake. */
+/**
+ * Parses YAML and validates it with a schema. Throws a `ConfigurationFileError` for the first
+ * mistake.
+ */
 export function parseYaml<File>(text: string, schema: z.ZodType<File>): File {
   const bytes = Buffer.byteLength(text);
   if (bytes > FILE_BYTES_MAX) {
@@ -84,7 +89,7 @@ function describe(issue: z.core.$ZodIssue, root: YamlValue): string {
   return `${path}${formatValue(issue, root)}: it must be ${boundOf(issue)}`;
 }
 
-/** Of a value that fits none of several shapes, the mistake in the shape it came closest to. */
+/** For a value that matches no option of a union, returns the issue of the closest option. */
 function deepest(issue: z.core.$ZodIssue | undefined): z.core.$ZodIssue | undefined {
   if (issue?.code !== "invalid_union") {
     return issue;
@@ -96,7 +101,7 @@ function deepest(issue: z.core.$ZodIssue | undefined): z.core.$ZodIssue | undefi
 function boundOf(issue: z.core.$ZodIssue): string {
   switch (issue.code) {
     case "invalid_type":
-      // Our own kinds of value say their bound; zod's say "Invalid input".
+      // The types in fields.ts describe their allowed values, while zod's own say "Invalid input".
       return issue.message.startsWith("Invalid input") ? kindOf(issue.expected) : issue.message;
     case "invalid_value":
       return `one of ${issue.values.map(String).join(", ")}`;
@@ -140,7 +145,7 @@ function formatPath(path: readonly PropertyKey[]): string {
   return text === "" ? "the file" : text.replace(/^\./, "");
 }
 
-/** The value that was refused, shortened; nothing if it may be a secret or is not a scalar. */
+/** Formats the rejected value. Returns an empty string if it may be a secret or is not a scalar. */
 function formatValue(issue: z.core.$ZodIssue, root: YamlValue): string {
   const params: unknown = issue.code === "custom" ? issue.params : undefined;
   const node = nodesAlong(root, issue.path)[issue.path.length];
@@ -156,7 +161,7 @@ function formatValue(issue: z.core.$ZodIssue, root: YamlValue): string {
   return ` is ${typeof value === "string" ? quoteValue(value) : JSON.stringify(value)}`;
 }
 
-/** The root and the values that a path leads through, as far as they exist. */
+/** Returns the nodes along a path, from the root to the last node that exists. */
 function nodesAlong(
   node: YamlValue | undefined,
   [key, ...rest]: readonly PropertyKey[],

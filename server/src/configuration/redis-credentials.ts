@@ -6,27 +6,27 @@ import { CertificateError, readCertificates } from "../transport/certificate-fil
 
 /** The files with the credentials for Redis. */
 interface RedisCredentialFiles {
-  /** A file with the password and nothing else, but the line end that editors leave. */
+  /** A file that contains only the password, optionally followed by a line break. */
   readonly passwordPath: string | undefined;
-  /** The authorities that sign the certificate of Redis, PEM. */
+  /** A PEM file with the CA certificates that verify Redis. */
   readonly caPath: string | undefined;
 }
 
-/** A password that cannot be used. The message names the file and never its content. */
+/** An unreadable or invalid password file. The message names the file and never its content. */
 export class PasswordFileError extends Error {
   override readonly name = "PasswordFileError";
 }
 
-/** Redis takes longer ones, but a file of such a size is another file. */
+/** Redis accepts longer passwords, but a larger file was probably named by mistake. */
 const PASSWORD_BYTES_MAX = 1024;
 
 /**
- * Reads the credentials now, and again with each call of the function that it returns, which
- * is before each attempt to connect. So a password or an authority is exchanged by exchanging
- * the file, and open connections go on (S-49). A file that cannot be used later leaves the
- * credentials as they were, and the log says so.
+ * Reads the credentials, and returns a function that rereads them before each connection attempt.
+ * An operator can therefore rotate the password or the CA by replacing the file, without affecting
+ * open connections (S-49). If a reread fails, the error is logged and the previous credentials
+ * stay.
  *
- * Throws a `PasswordFileError` or `CertificateError` for a file that cannot be used now.
+ * Throws a `PasswordFileError` or a `CertificateError` if the first read fails.
  */
 export function redisCredentials(files: RedisCredentialFiles, log: Log): () => RedisCredentials {
   let current = read(files);
@@ -55,8 +55,8 @@ function read({ passwordPath, caPath }: RedisCredentialFiles): RedisCredentials 
 }
 
 /**
- * Returns what a file may mean, in the order to try. A space at either end may be part of the
- * password or a slip, and Redis may have been given the file's bytes with their byte-order mark.
+ * Returns the possible passwords in a file, in the order to try. A leading or trailing space may be
+ * part of the password or a typo, and the password in Redis may include the file's byte-order mark.
  */
 function readPasswords(path: string): readonly string[] {
   const bytes = readBytes(path);

@@ -10,30 +10,29 @@ import { completePolicy, DEVICE_LIMIT_BOUND, hasUnboundedSearch } from "./polici
 import { type PolicyEntry, policySchema, toPolicyOverride } from "./policy-schema.js";
 
 /*
- * The configuration file: the structured settings, and those that may change while the
- * process runs. Keys are written as in the contract, in snake_case, and every
- * duration carries its unit. An unknown key is a mistake: a misspelt limit that is
- * silently ignored is found in an incident.
+ * The schema of the configuration file, which has the structured and the reloadable settings. Keys
+ * are in snake_case, as in the .proto files, and every duration has a unit. An unknown key is an
+ * error, because a misspelt setting would otherwise go unnoticed.
  *
- * Everything is bounded here, the number of entries too: a call is compared with
- * every service key, and a filter of tenants is kept for every watcher. The
- * descriptions are the tables of docs/reference/configuration.md.
+ * Every list has a maximum length, because lists cost time or memory at runtime. For example, a
+ * call's service key is compared with every configured key, and each watch stream has a tenant
+ * filter. The descriptions appear in the tables of docs/reference/configuration.md.
  */
 
-/** Callers of one file: the services of an organisation. */
+/** The maximum number of callers, which is meant to cover the services of one organisation. */
 const CALLERS_MAX = 256;
-/** Tenants that one caller may be limited to. One that needs more is a caller of every tenant. */
+/** The maximum length of a caller's tenant list. A caller that needs more must use "*". */
 const CALLER_TENANTS_MAX = 64;
-/** Service keys of all callers together: each call that brings one is compared with all. */
+/** The maximum number of service keys over all callers. A presented key is compared with each. */
 const SERVICE_KEYS_MAX = 256;
-/** Policies of one file: every one is looked at when a tenant names the wrong one. */
+/** The maximum number of policies. The error for an unknown policy lists all of them. */
 const POLICIES_MAX = 1000;
-/** Tenants of one file, and policies that one tenant names. */
+/** The maximum number of tenants, and of policies in one tenant's list. */
 const ENTRIES_MAX = 10_000;
-/** Denied names of attributes: every new attribute is compared with each. */
+/** The maximum number of denied attribute names. Every new attribute is compared with each. */
 const DENIED_NAMES_MAX = 200;
 
-/** The rules of one tenant beyond those of all. A tenant that is not listed is not limited. */
+/** The restrictions of one tenant. A tenant that is not listed has none. */
 export const tenantSchema = z.strictObject({
   id: tenantId().describe("The tenant id that requests use"),
   policies: z
@@ -56,7 +55,7 @@ const HOST = /^(?=.{1,253}$)[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9
 const KEY_HASH = /^sha256:[0-9a-f]{64}$/;
 const CALLER_TENANTS = `"*", or a list of 1 to ${CALLER_TENANTS_MAX} tenant ids`;
 
-/** A service that may call: its identities and its rights. */
+/** A service that may call the authority, with its identities and permissions. */
 export const callerSchema = z.strictObject({
   name: name().describe("The name that identifies the caller in logs and in the audit trail"),
   roles: z
@@ -95,7 +94,7 @@ export const callerSchema = z.strictObject({
     ),
 });
 
-/** The whole file. Everything in it may be left out. */
+/** The whole configuration file. Every section is optional. */
 export const fileSchema = z
   .strictObject({
     policies: z
@@ -108,7 +107,7 @@ export const fileSchema = z
     denied_attributes: z.array(deniedName()).max(DENIED_NAMES_MAX).optional(),
     encryption: encryptionSchema.optional(),
     tenants: z.array(tenantSchema).max(ENTRIES_MAX).default([]),
-    /** Absent: there are no callers to tell apart, and only loopback is served. */
+    /** If omitted, calls are not authenticated, and by default only loopback is served. */
     callers: z.array(callerSchema).min(1).max(CALLERS_MAX).optional(),
     limits: limitsSchema.prefault({}),
   })
@@ -124,7 +123,7 @@ export const fileSchema = z
     refuseUnboundedSearches(file.policies, context);
   });
 
-/** The file after it was read. */
+/** The parsed and validated configuration file. */
 export type ConfigurationFile = z.output<typeof fileSchema>;
 
 /** One caller of the file. */
@@ -163,7 +162,7 @@ function placed<Key extends string>(
   });
 }
 
-/** Refuses a value that is there twice: nobody can say which of the two was meant. */
+/** Rejects a duplicate value, because it is ambiguous which of its entries should apply. */
 function refuseRepeats(values: readonly Placed[], context: Context): void {
   const seen = new Set<string>();
   const repeated = values.find(({ value }) => seen.size === seen.add(value).size);
@@ -191,7 +190,7 @@ function refuseSharedKeys(callers: readonly CallerEntry[], context: Context): vo
   }
 }
 
-/** Refuses a caller without an identity: nobody could ever call as it. */
+/** Rejects a caller without an identity, because no client could authenticate as that caller. */
 function refuseAnonymous(callers: readonly CallerEntry[], context: Context): void {
   for (const [index, caller] of callers.entries()) {
     const count = caller.uris.length + caller.dns_names.length + caller.service_key_hashes.length;

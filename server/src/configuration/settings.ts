@@ -9,28 +9,30 @@ import { toPolicyOverride } from "./policy-schema.js";
 import { ConfigurationFileError } from "./read-file.js";
 import type { CallerEntry, ConfigurationFile } from "./schema.js";
 
-/** The settings of the configuration file. A reload makes new ones; nothing changes them. */
+/** The settings of the configuration file. They are immutable, and a reload replaces them. */
 export interface Settings {
-  /** By name; the shipped ones are always there. */
+  /** The policies by name, always including the built-in ones. */
   readonly policies: ReadonlyMap<string, SessionPolicy>;
   /** The names that no new attribute may have. */
   readonly deniedAttributes: DeniedNames;
-  /** The keys of attributes in the store. */
+  /** The keys that encrypt attributes in the store. */
   readonly keyring: Keyring;
-  /** By id; a tenant that is not there is not limited. */
+  /** The restrictions by tenant id. A tenant that is not listed has none. */
   readonly tenants: ReadonlyMap<string, TenantRules>;
-  /** Undefined: none are configured, so everybody is the local caller. */
+  /** The configured callers. If undefined, every client is treated as the same local caller. */
   readonly callers: CallerDirectory | undefined;
   readonly limits: LimitOverrides;
 }
 
-/** The limits to run by. Those of a program come before those of the file; a reload changes none. */
+/**
+ * Returns the effective limits, in which `given` overrides the file. A reload does not change them.
+ */
 export function limitsOf(settings: Settings, given: LimitOverrides = {}): Limits {
   const hasCallers = settings.callers !== undefined;
   return resolveLimits({ ...settings.limits, ...given }, { hasCallers });
 }
 
-/** The settings where there is no file. */
+/** Returns the settings to use without a configuration file. */
 export function defaultSettings(policies: PolicyOverrides): Settings {
   return {
     policies: resolvePolicies(policies),
@@ -43,8 +45,8 @@ export function defaultSettings(policies: PolicyOverrides): Settings {
 }
 
 /**
- * The settings of a file. Callers, once configured, cannot be taken out of a
- * running process: that would open it to everybody who can reach it.
+ * Builds the settings from a parsed file. A reload cannot remove the `callers` section, because
+ * that would give full access to every client that can reach the process.
  */
 export function buildSettings(file: ConfigurationFile, before: Settings | undefined): Settings {
   if (before?.callers !== undefined && file.callers === undefined) {

@@ -6,7 +6,7 @@ import { completePolicy } from "./policies.js";
 import { toPolicyOverride } from "./policy-schema.js";
 import type { ConfigurationFile } from "./schema.js";
 
-/** Returns what is allowed in a configuration file and most likely not meant, a sentence each. */
+/** Returns a warning for each setting that is valid but probably a mistake. */
 export function warningsOf(file: ConfigurationFile, text: string): readonly string[] {
   if (isBlank(text)) {
     return ["the file is empty, so it configures no callers; write {} if that is intended"];
@@ -14,7 +14,10 @@ export function warningsOf(file: ConfigurationFile, text: string): readonly stri
   return [...unlistedTenants(file), ...forbiddenLogins(file)];
 }
 
-/** Returns what is often intended but easy to overlook. It does not fail `config check --strict`. */
+/**
+ * Returns notices about settings that are easy to overlook. They do not fail `config check
+ * --strict`.
+ */
 export function noticesOf(file: ConfigurationFile): readonly string[] {
   const hasEmptyCallers = "callers" in file && file.callers === undefined;
   const callers = hasEmptyCallers ? ["callers has no entries, so no caller is authenticated"] : [];
@@ -29,7 +32,7 @@ function literalStars({ callers = [] }: ConfigurationFile): readonly string[] {
   );
 }
 
-/** A policy with the name of a shipped one inherits from it, and not from the default policy. */
+/** A policy with the name of a built-in one inherits from it, and not from the default policy. */
 function inheritedSettings({ policies }: ConfigurationFile): readonly string[] {
   return Object.entries(policies).flatMap(([name, entry]) => {
     const override = toPolicyOverride(entry);
@@ -57,8 +60,8 @@ function settingsOf({ binding, ...rest }: SessionPolicy): (readonly [string, str
 }
 
 /**
- * A tenant need not be listed, so a caller's tenant that is not may be right. Beside a list of
- * tenants it is more often a misspelt one, and its caller is refused everything.
+ * Warns if a caller's tenant is missing from a non-empty `tenants` section. Listing a tenant is
+ * optional, but the likely cause is a typo, which would deny the caller access to the real tenant.
  */
 function unlistedTenants({ callers = [], tenants }: ConfigurationFile): readonly string[] {
   if (tenants.length === 0) return [];
@@ -72,7 +75,9 @@ function unlistedTenants({ callers = [], tenants }: ConfigurationFile): readonly
   });
 }
 
-/** A login that names no policy is refused where the one that follows is not the tenant's. */
+/**
+ * Warns if a tenant allows a policy but not its `login_policy`, which makes a default login fail.
+ */
 function forbiddenLogins({ policies, tenants }: ConfigurationFile): readonly string[] {
   return tenants.flatMap(({ policies: allowed = [] }, index) =>
     allowed.flatMap((name) => {

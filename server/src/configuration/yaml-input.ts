@@ -32,7 +32,7 @@ export function keysAt(schema: Schema, [key, ...rest]: readonly PropertyKey[]): 
   return keysAt(inner instanceof z.ZodArray ? inner.element : fieldOf(inner, String(key)), rest);
 }
 
-/** Cuts a section after its first wrong entry: a schema would collect the errors of them all. */
+/** Truncates a section after its first invalid entry, so that zod does not collect every error. */
 function untilFirstMistake(node: YamlValue, schema: Schema): YamlValue {
   const inner = unwrap(schema);
   function isWrong(entry: YamlValue, entrySchema: z.core.$ZodType): boolean {

@@ -33,9 +33,9 @@ interface YamlTree {
 /** A key whose value may be a secret by mistake, such as a key in place of its hash or its path. */
 export const SECRET_KEY = /hash|key|secret|password/;
 
-/** The values of a document once every alias is expanded. */
+/** The maximum number of values in a document after every alias is expanded. */
 const VALUES_MAX = 500_000;
-/** A long scalar counts as one more value for each so many characters. */
+/** A long scalar counts as one extra value per this many characters. */
 const CHARS_PER_VALUE = 64;
 
 /** Reads a document. Throws a `YamlFault`. */
@@ -111,7 +111,7 @@ class Resolver {
     return { kind: "map", entries, offset, size: this.#values - before };
   }
 
-  /** Of two keys with one name, one would silently win. `__proto__` would silently be lost. */
+  /** Rejects a duplicate key and `__proto__`, because either would silently lose a value. */
   #nameOf(key: ParsedNode, seen: ReadonlyMap<string, unknown>): string {
     const [offset] = key.range;
     const name = this.read(key, false);

@@ -2,19 +2,21 @@ import { status } from "@grpc/grpc-js";
 
 import { Durations } from "./durations.js";
 
-/** One call that has its answer, or its error. */
+/** A call that has ended, successfully or not. */
 interface FinishedCall {
-  /** The method, `package.Service/Method`. Only the contract's own: the number of names is bounded. */
+  /**
+   * The method as `package.Service/Method`. Only known methods are counted, to bound the label set.
+   */
   readonly method: string;
   readonly durationMs: number;
   readonly code: status;
-  /** The reason of the failure; undefined where it did not fail. */
+  /** The reason for the failure, or undefined if the call succeeded. */
   readonly reason: string | undefined;
 }
 
 const CREATE = "coatcheck.v1.SessionService/CreateSession";
 
-/** The codes of a refusal, and the one reason with such a code that is none. */
+/** The status codes that count as a rejected session, unless the reason is `REPEAT`. */
 const REFUSALS: ReadonlySet<status> = new Set([
   status.RESOURCE_EXHAUSTED,
   status.FAILED_PRECONDITION,
@@ -26,13 +28,13 @@ export class CallStatistics {
   readonly durations = new Durations();
   /** Failed calls: reasons by method. */
   readonly failures = new Map<string, Map<string, number>>();
-  /** Sessions that were not created because something forbade it, by reason. */
+  /** CreateSession calls refused because of a limit, a policy or a full store, by reason. */
   readonly rejected = new Map<string, number>();
 
   /**
    * Counts one call.
    *
-   * @public Called as a `CallMeter`.
+   * @public Called through the `CallMeter` interface.
    */
   finished({ method, durationMs, code, reason }: FinishedCall): void {
     this.durations.add(method, status[code], durationMs);

@@ -1,51 +1,51 @@
 /**
- * Counts what this replica has done since it started, as plain numbers: they are added to
- * on the hot path, and read a few times a minute.
+ * Counts this instance's activity since it started. The counters are plain numbers, because they
+ * are incremented on the hot path and read only a few times a minute.
  */
 export class Counters<Outcome extends string> {
-  /** Answers by outcome, of ValidateSession and of each item of a batch. */
+  /** Validation results by outcome, counting each item of a batch. */
   readonly outcomes = new Map<Outcome, number>();
-  /** Refusals that caches found and reported, by outcome. */
+  /** Validations that SDKs rejected from their caches and reported, by outcome. */
   readonly cacheRefusals = new Map<Outcome, number>();
-  /** Sessions ended by calls to this replica, by reason. */
+  /** Sessions ended by calls to this instance, by reason. */
   readonly ended = new Map<string, number>();
-  /** Answers of RecoverSession by outcome. */
+  /** Results of RecoverSession, by outcome. */
   readonly recoveries = new Map<Outcome, number>();
   sessionsCreated = 0;
-  /** Events appended to the log by calls to this replica. */
+  /** Events appended to the log by calls to this instance. */
   eventsAppended = 0;
 
   /**
-   * Counts one answer.
+   * Counts one validation result.
    *
-   * @public Called as a `SessionCounters`.
+   * @public Called through the `SessionCounters` interface.
    */
   countOutcome(outcome: Outcome): void {
     this.outcomes.set(outcome, (this.outcomes.get(outcome) ?? 0) + 1);
   }
 
   /**
-   * Counts refusals that a cache reported.
+   * Counts validations that an SDK rejected from its cache.
    *
-   * @public Called as a `SessionCounters`.
+   * @public Called through the `SessionCounters` interface.
    */
   countCacheRefusals(outcome: Outcome, refusals: number): void {
     this.cacheRefusals.set(outcome, (this.cacheRefusals.get(outcome) ?? 0) + refusals);
   }
 
   /**
-   * Counts one session.
+   * Counts one created session.
    *
-   * @public Called as a `SessionCounters`.
+   * @public Called through the `SessionCounters` interface.
    */
   countCreated(): void {
     this.sessionsCreated += 1;
   }
 
   /**
-   * Counts sessions that a call ended, for one reason of the contract.
+   * Counts the sessions that a call ended, under their revocation reason.
    *
-   * @public Called as a `SessionCounters`.
+   * @public Called through the `SessionCounters` interface.
    */
   countEnded(reason: string, sessions: number): void {
     if (sessions > 0) {
@@ -54,18 +54,18 @@ export class Counters<Outcome extends string> {
   }
 
   /**
-   * Counts one answer of RecoverSession.
+   * Counts one result of RecoverSession.
    *
-   * @public Called as a `SessionCounters`.
+   * @public Called through the `SessionCounters` interface.
    */
   countRecovery(outcome: Outcome): void {
     this.recoveries.set(outcome, (this.recoveries.get(outcome) ?? 0) + 1);
   }
 
   /**
-   * Counts events of the log.
+   * Counts events that were appended to the revocation log.
    *
-   * @public Called as a `SessionCounters`.
+   * @public Called through the `SessionCounters` interface.
    */
   countEvents(events: number): void {
     this.eventsAppended += events;

@@ -1,15 +1,13 @@
 /*
  * Counts durations into histograms, on the hot path.
  *
- * The histogram of the OpenTelemetry SDK takes 0.8 µs for one measurement, most of
- * it for hashing the labels; with two measurements a call that is more than the
- * whole encoding of a validation. The labels here are the keys of two maps that
- * never grow beyond what the contract names, so that one measurement is two
- * look-ups and a few additions, 0.02 µs. The exporter gets the buckets as they
- * are.
+ * The OpenTelemetry SDK's histogram takes 0.8 µs per measurement, mostly to hash the labels. With
+ * two measurements per call, that is more than encoding a validation response. Here the labels are
+ * the keys of two nested maps with a fixed set of keys, so a measurement costs two lookups and a
+ * few additions, or 0.02 µs. The exporter receives the finished buckets.
  */
 
-/** Upper bounds of the buckets in seconds, chosen around a validation of a millisecond. */
+/** Upper bounds of the buckets in seconds, chosen for validations that take about a millisecond. */
 export const DURATION_BUCKETS: readonly number[] = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
@@ -18,7 +16,7 @@ export const DURATION_BUCKETS: readonly number[] = [
 export interface DurationSeries {
   readonly first: string;
   readonly second: string;
-  /** One for each bound of `DURATION_BUCKETS`, and one for what is longer; not cumulative. */
+  /** Non-cumulative counts: one per bound in `DURATION_BUCKETS`, and one for longer durations. */
   readonly buckets: readonly number[];
   readonly count: number;
   readonly sumSeconds: number;
@@ -41,7 +39,9 @@ class Series {
   }
 }
 
-/** Counts durations by two labels, each from a closed set: no id may be one. */
+/**
+ * Counts durations by two labels. Each label must come from a fixed set, and must never be an id.
+ */
 export class Durations {
   readonly #series = new Map<string, Map<string, Series>>();
 

@@ -1,21 +1,21 @@
 import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporter-prometheus";
 import { MeterProvider, type MetricProducer } from "@opentelemetry/sdk-metrics";
 
-/** Metrics that can be read. */
+/** A set of metrics that Prometheus can scrape. */
 export interface Metrics {
-  /** Writes everything in the text format of Prometheus, read after this call began. */
+  /** Collects the current values and returns them in the Prometheus text format. */
   scrape(): Promise<string>;
   close(): Promise<void>;
 }
 
-/** Metrics, and the provider that takes more of them. */
+/** Scrapeable metrics, with a provider for registering further instruments. */
 interface Exposition extends Metrics {
   readonly provider: MeterProvider;
 }
 
-/** Exposes what producers have counted elsewhere, and what is recorded with the provider. */
+/** Exposes the metrics of the given producers, and those recorded through the returned provider. */
 export function createExposition(metricProducers: MetricProducer[] = []): Exposition {
-  // The exporter's own server is never started: it would put the text of errors on the wire.
+  // The exporter's built-in server is not used, because it sends error messages to the client.
   const reader = new PrometheusExporter({ preventServerStart: true, metricProducers });
   const serializer = new PrometheusSerializer("", false, undefined, true, true);
   const provider = new MeterProvider({ readers: [reader] });

@@ -2,14 +2,12 @@ import type { Counts, MetricsSnapshot, Sample } from "./metrics-snapshot.js";
 import { idleBuckets } from "./session-ages.js";
 
 /*
- * Lists every metric of the authority.
- * docs/reference/metrics.md has the same table for people, and a test compares the two with what a
- * scrape really shows.
+ * Defines every metric of the authority. The table in docs/reference/metrics.md is generated from
+ * this list, and a test compares it with a real scrape.
  *
- * A label takes its values from a set that the contract or this code closes:
- * methods, statuses, outcomes, reasons, the 16 partitions. A session, a token, a
- * subject, a tenant or a caller is never one (S-46): their number has no bound, and
- * a metric is read by more people than a session.
+ * Every label has a fixed set of values, such as methods, statuses, outcomes, reasons or the 16
+ * partitions. A session, token, subject, tenant or caller is never a label (S-46), because their
+ * number is unbounded and more people have access to metrics than to sessions.
  */
 
 /** One metric. */
@@ -17,19 +15,21 @@ export interface Instrument {
   /** The name in OpenTelemetry; Prometheus shows dots as underscores. */
   readonly name: string;
   readonly kind: "counter" | "gauge" | "histogram";
-  /** The unit in UCUM: `s` are seconds, `By` bytes, `1` a ratio or a flag, `{…}` is counted. */
+  /**
+   * The UCUM unit: `s` for seconds, `By` for bytes, `1` for a ratio or a flag, `{…}` for a count.
+   */
   readonly unit: string;
   readonly labels: readonly string[];
   readonly meaning: string;
 }
 
-/** A metric that is read from a number the authority keeps anyway, when it is asked for. */
+/** A metric whose value is read from the authority's existing state at collection time. */
 export interface ObservedInstrument extends Instrument {
   readonly kind: "counter" | "gauge";
   readonly read: (snapshot: MetricsSnapshot) => readonly Sample[];
 }
 
-/** The metrics that are read when they are asked for. */
+/** The counters and gauges, which are read at collection time. */
 export const OBSERVED: readonly ObservedInstrument[] = [
   {
     name: "coatcheck_validations_total",
@@ -62,7 +62,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["reason"],
     meaning:
       "Sessions ended by calls to this instance. Revoking all sessions of a subject adds an estimate of their number",
-    // `increase` misses the first value of a series, and the first stolen token has to alert.
+    // Start at 0, because `increase` ignores a series' first value and the first reuse must alert.
     read: ({ sessionsEnded }) => each(new Map([["token-reuse", 0], ...sessionsEnded])),
   },
   {
@@ -581,7 +581,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
   },
 ];
 
-/** The metrics that are counted into buckets as things happen. */
+/** The histograms, which are updated as each event happens. */
 export const MEASURED = {
   calls: {
     name: "rpc.server.call.duration",
@@ -637,7 +637,7 @@ function byTrail(
   );
 }
 
-/** Makes a sample for each partition; one whose value is not known yet has none. */
+/** Makes a sample for each partition whose value is known. */
 function byPartition<Row extends { readonly partition: number }>(
   rows: readonly Row[],
   read: (row: Row) => number | undefined,

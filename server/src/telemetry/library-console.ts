@@ -1,14 +1,14 @@
-/* eslint-disable no-console -- the console is taken from the libraries here, and nothing is printed */
+/* eslint-disable no-console -- this file intercepts the console output of libraries */
 import { traceOf } from "../base/error-trace.js";
 import type { Log } from "../base/log.js";
 
-/** Words that the driver of Redis prints of a server that asks for no password. */
+/** Phrases that ioredis prints if it sends a password to a Redis that requires none. */
 const NO_PASSWORD_ASKED = ["does not require a password", "no password is set"];
 
 /**
- * Takes what libraries print to the console, and the warnings of Node about them, so that stderr
- * has nothing but our log. Their texts are left out: nobody vouches for what is in them (S-46).
- * The gRPC library is let alone, as it prints what its own variables ask for.
+ * Replaces the console warnings of libraries and of Node with log entries, so that stderr contains
+ * only JSON. The original text is omitted, because it could contain a secret (S-46). The output of
+ * the gRPC library is not intercepted, because operators request it with its own variables.
  */
 export function takeConsole(log: Log): void {
   const printError = console.error.bind(console);
@@ -19,7 +19,7 @@ export function takeConsole(log: Log): void {
     if (String(text).startsWith("[ioredis]")) write(log, String(text));
     else printError(text, ...rest);
   };
-  // Node's own listener prints them.
+  // Node's default listener would print each warning to stderr.
   process.removeAllListeners("warning");
   process.on("warning", (warning) => {
     log.warn(

@@ -11,12 +11,10 @@ export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
 /**
- * Makes a log that writes JSON lines to stderr: stdout belongs to the banner, which people
- * paste from.
+ * Creates a log that writes JSON lines to stderr. Stdout is reserved for the start-up output.
  *
- * No code of ours logs a token or a digest. Should one get here all the same, it is
- * replaced in the line before it is written (S-46). An entry is one line, whatever is in
- * it: nobody can forge a second (S-45).
+ * The server never logs a token or a digest on purpose, but as a safeguard both are redacted from
+ * each line (S-46). Control characters are escaped, so that input cannot forge a log entry (S-45).
  */
 export function createLog(level: LogLevel, destination?: DestinationStream): Log {
   return pino(

@@ -1,7 +1,7 @@
 import { CallStatistics } from "./call-statistics.js";
 import { Durations } from "./durations.js";
 
-/** Measures calls and scripts as they happen. Other metrics are read from where they are kept. */
+/** Records the durations of calls and Redis scripts. Other metrics are read at collection time. */
 export class Measurements {
   readonly calls = new CallStatistics();
   /** The durations of scripts, by name and result. */

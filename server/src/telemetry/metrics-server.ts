@@ -19,24 +19,26 @@ import type { Log } from "../base/log.js";
 import type { Metrics } from "./exposition.js";
 
 /*
- * Serves the metrics over HTTP to Prometheus. It serves one path and reads nothing of a
- * request but its first line. However many ask, one scrape is under way: who comes
- * meanwhile gets the same text, so that a flood costs the store nothing (S-40).
+ * Serves the metrics to Prometheus over HTTP, on a single path. Concurrent requests share one
+ * collection and get the same text, so a flood of requests does not multiply the load on the store
+ * (S-40).
  *
- * An answer says that there was an error and no more. The error's own text stays out of
- * the answer and out of the log: it may quote what it was given (S-44).
+ * If a collection fails, the response has only a status code. The error's message is neither
+ * returned nor logged, because it could contain a secret (S-44).
  */
 
 const PATH = "/metrics";
 const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
-/** The connections held at once: Prometheus holds one, a few more are for people. */
+/**
+ * The maximum number of open connections. Prometheus needs one, and the rest allow manual requests.
+ */
 const CONNECTIONS_MAX = 16;
-/** The headers of a request, in bytes: a scrape has few. */
+/** The maximum size of a request's headers, in bytes. A scrape sends only a few. */
 const HEADER_BYTES_MAX = 8192;
-/** The time a client has to send a request, which is one packet. */
+/** The time limit for sending a request, which normally fits in one packet. */
 const REQUEST_TIMEOUT_MS = 5000;
-/** The time a silent connection is kept: more than the usual interval of scrapes. */
+/** The idle timeout of a connection. It is longer than the usual scrape interval. */
 const KEEP_ALIVE_MS = 65_000;
 
 /** The options of a listener. */
@@ -45,9 +47,8 @@ interface MetricsServerOptions {
   readonly listen: { readonly host: string; readonly port: number };
   readonly log: Log;
   /**
-   * Hands over certificates, once and whenever they change, and returns the function that
-   * ends that. Given, a client without a certificate that they verify is refused.
-   * Undefined: plaintext.
+   * Calls `apply` with the certificates, immediately and after each change, and returns a function
+   * that unsubscribes. If set, the listener uses mutual TLS. Otherwise it serves plaintext.
    */
   readonly followCertificates?:
     ((apply: (certificates: SecureContextOptions) => void) => () => void) | undefined;
@@ -60,7 +61,7 @@ export interface MetricsServer {
   close(): Promise<void>;
 }
 
-/** Starts to listen. Rejects where the address cannot be had. */
+/** Starts the metrics listener. Rejects if it cannot bind the address. */
 export async function startMetricsServer(options: MetricsServerOptions): Promise<MetricsServer> {
   const { metrics, listen, log } = options;
   const scrape = sharedScrape(metrics, log);
@@ -104,7 +105,7 @@ function createListener(
   const tls = { requestCert: true, rejectUnauthorized: true, minVersion: "TLSv1.2" } as const;
   const server = createTlsServer({ ...HTTP_OPTIONS, ...tls }, onRequest);
   const release = followCertificates((certificates) => {
-    // It replaces all that was set, the version too.
+    // `setSecureContext` replaces all options, so the minimum version has to be set again.
     server.setSecureContext({ ...certificates, minVersion: tls.minVersion });
   });
   return { server, release };
@@ -112,7 +113,9 @@ function createListener(
 
 type Scrape = () => Promise<string | undefined>;
 
-/** Makes a scrape that all who ask share. It resolves to undefined if it fails. */
+/**
+ * Returns a function whose concurrent calls share one scrape. It resolves to undefined on failure.
+ */
 function sharedScrape(metrics: Metrics, log: Log): Scrape {
   let underway: Promise<string | undefined> | undefined;
   return async () => {
@@ -175,7 +178,7 @@ async function listenOn(
       );
     });
     server.listen({ host, port }, () => {
-      // Scrapes do not keep a process alive that is done.
+      // The metrics listener must not keep the process alive.
       server.unref();
       const address = server.address();
       resolve(typeof address === "object" && address !== null ? address.port : port);

@@ -7,7 +7,7 @@ export type Sample = readonly [value: number, ...labels: readonly string[]];
 /** Counts by name. */
 export type Counts = ReadonlyMap<string, number>;
 
-/** The state of one partition as this replica follows it. */
+/** This instance's view of one partition's revocation log. */
 export interface PartitionFeed {
   readonly partition: number;
   readonly ageMs: number;
@@ -22,7 +22,7 @@ export interface MetricsSnapshot {
   readonly store: string;
   readonly isReady: boolean;
   readonly callsInFlight: number;
-  /** The shares of what the replica can take, by their source. */
+  /** The load as a fraction of its limit, for each source of load. */
   readonly loadShares: Counts;
   readonly connections: number;
   readonly heldBytes: number;
@@ -39,18 +39,18 @@ export interface MetricsSnapshot {
   /** The number of calls that were shed, by method. */
   readonly callsShed: Counts;
   readonly deniedCallsDropped: number;
-  /** Entries of the audit trail that this replica wrote to its file. */
+  /** Entries of the audit trail that this instance wrote to its file. */
   readonly auditExported: number;
-  /** True while that file cannot be written. */
+  /** True while the audit file cannot be written. */
   readonly auditExportFails: boolean;
-  /** Ended sessions that this replica wrote to its archive. */
+  /** Ended sessions that this instance wrote to its archive. */
   readonly archiveExported: number;
-  /** Those of which it wrote that they were missed. */
+  /** Ended sessions that this instance reported as missed in its archive. */
   readonly archiveMissed: number;
   /** True while the archive cannot be written. */
   readonly archiveExportFails: boolean;
   readonly propagationWaits: Counts;
-  /** In seconds since 1970; empty without TLS. */
+  /** The expiry of each certificate as a Unix time in seconds. Empty without TLS. */
   readonly certificateExpiries: Counts;
   readonly tracedCalls: number;
   readonly eventsAppended: number;
@@ -75,14 +75,16 @@ export interface MetricsSnapshot {
   readonly cpuSeconds: number;
   /** The share of the time since the last snapshot in which the event loop was busy. */
   readonly eventLoopUtilization: number;
-  /** The partitions that answered in time; one that is away is missing. */
+  /** The size of each partition. A partition that did not respond in time is omitted. */
   readonly sizes: readonly PartitionSize[];
 }
 
-/** Gives the numbers of an authority to its metrics. Only durations are counted for their sake. */
+/** Supplies the values of an instance's metrics. */
 export interface MetricsSource {
   readonly calls: Durations;
   readonly scripts: Durations;
-  /** Reads everything else. A store that is away makes it late by a command's timeout at most. */
+  /**
+   * Reads all counters and gauges. An unreachable store delays this by at most one command timeout.
+   */
   read(): Promise<MetricsSnapshot>;
 }

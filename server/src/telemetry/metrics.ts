@@ -19,28 +19,25 @@ import type { MetricsSnapshot, MetricsSource } from "./metrics-snapshot.js";
 import { durationBuckets } from "./session-ages.js";
 
 /*
- * Turns the numbers of a replica into metrics, for Prometheus and for OTLP.
+ * Converts an instance's counters and gauges to metrics for Prometheus and OTLP.
  *
- * Nothing is measured here: a scrape takes one snapshot of the numbers that the
- * authority keeps for itself. The table in instruments.ts says what there is, and
- * where in the snapshot each row is found.
+ * Each collection takes one snapshot of values that the authority already maintains. The table in
+ * instruments.ts defines the metrics and reads each one from that snapshot.
  *
- * OpenTelemetry gets them from a producer, which is its way to take numbers that were
- * counted elsewhere, and not from observable instruments: those go on showing the last
- * value of a series that is not observed any more, and a store that is away would look as
- * it did when it was last there. A value that nobody knows is left out: alerts look for
- * absent series.
+ * The values reach OpenTelemetry through a `MetricProducer` and not through observable instruments.
+ * Those keep exporting the last value of a series that is no longer observed, so an unreachable
+ * store would still appear healthy. Here an unknown value is omitted, so an alert can detect that.
  */
 
-/** The start of the process, from which it counts, and the instant of a snapshot. */
+/** The start time of the process, from which counters accumulate, and the time of the snapshot. */
 type Times = Pick<DataPoint<number>, "startTime" | "endTime">;
 
-/** Makes the metrics of a replica. */
+/** Creates the Prometheus metrics of an authority instance. */
 export function createMetrics(source: MetricsSource): Metrics {
   return createExposition([createProducer(source, "all")]);
 }
 
-/** Makes a producer of all metrics, or of those with values: receivers of OTLP refuse empty ones. */
+/** Creates a metric producer. "with-values" omits empty metrics, which OTLP receivers reject. */
 export function createProducer(
   source: MetricsSource,
   which: "all" | "with-values",

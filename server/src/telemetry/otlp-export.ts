@@ -25,26 +25,34 @@ import type { MetricsSource } from "./metrics-snapshot.js";
 import { createProducer } from "./metrics.js";
 
 /*
- * Sends traces and metrics to a collector. The SDK of OpenTelemetry is slow to load, so this file
- * is imported only where an export was asked for. The SDK reads endpoints, headers, the sampler and
- * the sizes of its queues from the standard OTEL_ variables itself.
+ * Exports traces and metrics to a collector. The OpenTelemetry SDK is slow to load, so this file is
+ * imported only if an export is configured. The SDK itself reads the endpoints, headers, sampler
+ * and queue sizes from the standard OTEL_ variables.
  */
 
-/** The signals that are exported. The SDK is global: one authority of a process can have them. */
+/**
+ * Selects what is exported over OTLP. The OpenTelemetry SDK is global, so only one authority in a
+ * process can export.
+ */
 export interface OtlpSettings {
+  /** True if traces are exported. */
   readonly hasTraces: boolean;
-  /** Undefined: no metrics are sent. */
+  /** The protocol and interval of the metric export, or undefined if metrics are not exported. */
   readonly metrics:
     { readonly protocol: keyof typeof EXPORTERS; readonly intervalMs: number } | undefined;
-  /** True if OTEL_NODE_RESOURCE_DETECTORS chooses the detectors. */
+  /** True if `OTEL_NODE_RESOURCE_DETECTORS` is set, so that it replaces the default detectors. */
   readonly hasOwnDetectors: boolean;
-  /** The OTEL_ variables that the SDK would misread as they are written, in the form it reads. */
+  /**
+   * Normalized values of OTEL_ variables. They are written to `process.env` before the SDK starts.
+   */
   readonly respelled?: Readonly<Record<string, string>>;
 }
 
 /** A running export. */
 export interface OtlpExport {
-  /** Sends what is left. Never rejects, but waits long for a collector that does not answer. */
+  /**
+   * Flushes the remaining data. Never rejects, but can take long if the collector does not respond.
+   */
   stop(): Promise<void>;
 }
 
@@ -54,10 +62,13 @@ const EXPORTERS = {
   grpc: GrpcExporter,
 };
 
-/** Later ones win. The SDK's detector of the process is left out: it sends the command line. */
+/**
+ * Later detectors take precedence. The process detector is omitted because it exports the command
+ * line.
+ */
 const DETECTORS = [hostDetector, osDetector, serviceInstanceIdDetector, envDetector];
 
-/** The least time between two lines about failed exports, in ms. */
+/** The minimum time between two warnings about failed exports, in ms. */
 const WARN_INTERVAL_MS = 60_000;
 
 // The gRPC exporters build their own TLS credentials from the OTEL_ variables, so the change has to
@@ -77,7 +88,7 @@ export function startOtlpExport(
   // eslint-disable-next-line no-restricted-syntax -- the SDK reads these from the environment itself
   Object.assign(process.env, respelled);
   let warnedAtMs = -Infinity;
-  // The error stays out of the log: it may quote an endpoint with its password (S-44).
+  // The error is not logged, because it may quote an endpoint URL with a password (S-44).
   function warn(): void {
     if (systemClock.monotonicMs() - warnedAtMs < WARN_INTERVAL_MS) return;
     warnedAtMs = systemClock.monotonicMs();

@@ -6,11 +6,11 @@ import type { PartitionSize } from "../store/store-measure.js";
 import type { Sample } from "./metrics-snapshot.js";
 
 /*
- * Adds up the ages of sessions over the partitions. Where one is away there is no sum: a smaller
- * one would look like a counter that began anew.
+ * Sums the session age statistics over all partitions. If a partition is unreachable, no sum is
+ * reported, because a partial sum would look like a counter reset.
  */
 
-/** Estimates the live sessions by their idleness, in cumulative buckets. */
+/** Estimates the live sessions by their idle time, in cumulative buckets. */
 export function idleBuckets(sizes: readonly PartitionSize[]): Sample[] {
   if (sizes.length < PARTITION_COUNT) return [];
   return [...AGE_BOUNDS_SECONDS, Infinity].map((seconds): Sample => {
@@ -23,7 +23,9 @@ export function idleBuckets(sizes: readonly PartitionSize[]): Sample[] {
   });
 }
 
-/** Makes the histogram of the durations of ended sessions, or none. */
+/**
+ * Returns the histogram of ended sessions' lifetimes, or an empty array if a partition is missing.
+ */
 export function durationBuckets(sizes: readonly PartitionSize[]): Histogram[] {
   if (sizes.length < PARTITION_COUNT) return [];
   const all = sizes.map(({ lasted }) => lasted).reduce(addCounts, new Map<string, number>());

@@ -1,24 +1,26 @@
 /*
- * Hands the traces of sampled calls down to the scripts that work for them.
+ * Passes the traces of sampled calls down to the Redis scripts that run for those calls.
  *
- * They are active for the synchronous part of a function only. AsyncLocalStorage would carry them
- * over every `await`, but on Node 20 each promise of the process pays for that, also those of the
- * calls that are not sampled. So code that runs a script after a wait uses `bindTraces`, and code
- * that runs one script for several calls collects their `activeTraces` for `withTraces`.
- * Forgetting either loses a span; it never puts one into another call's trace.
+ * A trace is active only during the synchronous part of a function. AsyncLocalStorage would carry
+ * it across every `await`, but on Node 20 that slows every promise in the process, including those
+ * of unsampled calls. So code that runs a script after an `await` uses `bindTraces`, and code that
+ * runs one script for several calls collects their `activeTraces` and passes them to `withTraces`.
+ * Forgetting either loses a span, but never adds a span to another call's trace.
  */
 
-/** A script, as far as a span tells of it: no key and no argument (S-59). */
+/** The details of a Redis script that a span records. Keys and arguments are excluded (S-59). */
 export interface TracedScript {
   readonly name: string;
   readonly partition: number;
-  /** The number of sessions that it is about, those of other calls included. */
+  /** The number of sessions that the script covers, including those of other calls in its batch. */
   readonly weight: number;
 }
 
 /** The trace of one sampled call. */
 export interface CallTrace {
-  /** Starts the span of a script. Returns the function that ends it, with the class of its error. */
+  /**
+   * Starts a script's span. Returns a function that ends it, and takes the error class on failure.
+   */
   startScript(script: TracedScript): (errorType?: string) => void;
 }
 
@@ -26,12 +28,12 @@ const NONE: readonly CallTrace[] = [];
 
 let active = NONE;
 
-/** Returns the traces that the running code works for; mostly none. */
+/** Returns the currently active traces. The list is usually empty. */
 export function activeTraces(): readonly CallTrace[] {
   return active;
 }
 
-/** Runs `work` for these traces, up to its first wait. */
+/** Runs `work` with these traces active until its first `await`. */
 export function withTraces<Result>(traces: readonly CallTrace[], work: () => Result): Result {
   const before = active;
   active = traces;
@@ -42,7 +44,7 @@ export function withTraces<Result>(traces: readonly CallTrace[], work: () => Res
   }
 }
 
-/** Makes a function that works for the traces that are active now, whenever it is called. */
+/** Wraps `work` so that it always runs with the traces that are active now. */
 export function bindTraces<Args extends unknown[], Result>(
   work: (...args: Args) => Result,
 ): (...args: Args) => Result {
@@ -50,13 +52,13 @@ export function bindTraces<Args extends unknown[], Result>(
   return traces.length === 0 ? work : (...args) => withTraces(traces, () => work(...args));
 }
 
-/** Gives each active trace a span around `run`, in which none is active. */
+/** Records a span for `run` in each active trace. No trace is active inside `run`. */
 export async function traceScript<Result>(
   name: string,
   { partition, weight = 1 }: { readonly partition: number; readonly weight?: number },
   run: () => Promise<Result>,
 ): Promise<Result> {
-  // The items of one batch each name its trace.
+  // Remove duplicates, because every item of a batch call contributes the same trace.
   const ends = [...new Set(active)].map((trace) => trace.startScript({ name, partition, weight }));
   let errorType: string | undefined;
   try {

@@ -16,57 +16,62 @@ import { isServiceLink } from "./service-links.js";
 import { boundOf, VARIABLES, type VariableName } from "./variables.js";
 
 /*
- * The only reader of the environment. It reads once, at the start. A mistake ends the
- * process with a sentence that names the variable, the value and the bound. An unknown
- * COATCHECK_ variable is a mistake too: a misspelt limit that is silently ignored is
- * found in an incident.
+ * Reads the authority's environment variables, once at startup. An invalid value stops the process
+ * with a message that names the variable, the value and the allowed values. An unknown COATCHECK_
+ * variable is also an error, because a misspelt setting would otherwise go unnoticed.
  */
 
-/** The settings of the environment: those that hold until the process ends. */
+/** The settings from environment variables. They cannot change while the process runs. */
 export interface EnvironmentSettings {
   readonly listen: ListenAddress;
-  /** Undefined: the memory store. It may carry a password, so it is never printed. */
+  /**
+   * The Redis URL, or undefined for the memory store. It may contain a password, so never print it.
+   */
   readonly redisUrl: string | undefined;
-  /** Every Redis key begins with it, so that deployments can share a Redis. */
+  /** The prefix of every Redis key, so that deployments can share a Redis. */
   readonly namespace: string;
-  /** True: schemas are served to tools such as grpcurl. Off, because they help an attacker too (S-30). */
+  /** Enables gRPC reflection. It is off by default, because it also helps an attacker (S-30). */
   readonly reflection: boolean;
-  /** The address that serves metrics. Undefined: none does. */
+  /** The address of the metrics endpoint, or undefined if metrics are not served. */
   readonly metricsListen: ListenAddress | undefined;
-  /** The signals that go to a collector. Undefined: none does. */
+  /** The settings of the OTLP export, or undefined if nothing is exported. */
   readonly otlp: OtlpSettings | undefined;
-  /** The path of the file that gets the audit trail. Undefined: none does. */
+  /** The path of the file to which the audit trail is exported, if any. */
   readonly auditPath: string | undefined;
   /** True if nothing is written to the audit trail. */
   readonly noAudit: boolean;
-  /** The path of the file that gets ended sessions. Undefined: none does. */
+  /** The path of the archive file for ended sessions, if any. */
   readonly archivePath: string | undefined;
   readonly logLevel: LogLevel;
   /** The staleness bound L, in ms. */
   readonly maxStalenessMs: number;
-  /** The paths of the certificates. Undefined: plaintext. */
+  /** The paths of the TLS files, or undefined if the authority serves plaintext. */
   readonly tls: TlsFiles | undefined;
-  /** True: other addresses than loopback may be served without TLS. */
+  /** Allows listening on a non-loopback address without TLS. */
   readonly dangerousPlaintext: boolean;
-  /** True: a Redis that the doctor refuses is used all the same. */
+  /** Allows starting on a Redis that fails the preflight check. */
   readonly dangerousRedis: boolean;
-  /** The path of the authorities that sign Redis's certificate, PEM. Undefined: the system's. */
+  /**
+   * The path of a PEM file with the CA certificates for Redis, or undefined for Node's defaults.
+   */
   readonly redisCaPath: string | undefined;
   /** A file with the password for Redis, in place of the one in the URL. */
   readonly redisPasswordPath: string | undefined;
   /** The path of the configuration file: policies, tenants, callers, limits. */
   readonly configurationPath: string | undefined;
-  /** The variables as they were given, to start another process like this one. Never printed whole. */
+  /**
+   * The unparsed variables, for the command in the banner. The Redis URL may contain a password.
+   */
   readonly given: Readonly<Partial<Record<VariableName, string>>>;
 }
 
-/** A mistake in the environment. The message is for the person who made it. */
+/** An invalid environment variable. The message is safe to show to the operator. */
 export class EnvironmentError extends Error {
   override readonly name = "EnvironmentError";
 }
 
-// COATCHECK_TEST_ variables steer the test suite, which starts authorities that inherit them, and
-// the named ones tell the operator's command where the authority is and who asks.
+// Matches the authority's own variables. It excludes COATCHECK_TEST_ variables, which authorities
+// inherit from the test suite, and the connection settings of the command line.
 const OURS = /^COATCHECK_(?!TEST_|(TARGET|SERVICE_KEY|SERVICE_KEY_FILE|CA|CERT|CERT_KEY)$)/;
 const NAMESPACE = /^[A-Za-z0-9_.-]{1,32}:$/;
 /** `password@` or `user:password@`, but not `user:@`. */
@@ -118,7 +123,7 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
     listen,
     storeKind: variables.COATCHECK_REDIS_URL === undefined ? "memory" : "redis",
     hasTls: tls !== undefined,
-    // The file that names them is read later.
+    // Callers are checked later, after the configuration file has been read.
     hasCallers: true,
     dangerousPlaintext: variables.COATCHECK_DANGEROUS_PLAINTEXT,
   });
@@ -161,12 +166,14 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
   });
 }
 
-/** Returns a sentence for each variable that is ignored rather than refused. */
+/** Returns a warning for each variable whose invalid value is ignored instead of rejected. */
 export function readEnvironmentWarnings(): readonly string[] {
   return otelWarnings(process.env);
 }
 
-/** Reads the COATCHECK_ variables without what an env file leaves around names and values. */
+/**
+ * Reads the COATCHECK_ variables, and strips the white space and quotes that an env file can leave.
+ */
 function readOurs(environment: NodeJS.ProcessEnv): Record<string, string> {
   const given: Record<string, string> = {};
   for (const [written, value] of Object.entries(environment)) {
@@ -185,7 +192,7 @@ function readOurs(environment: NodeJS.ProcessEnv): Record<string, string> {
   return given;
 }
 
-/** The name of an existing file may really end in a space. */
+/** Leaves the path of an existing file unchanged, because its name may really end in a space. */
 function cleanPath(value: string): string {
   return existsSync(value) ? value : cleanValue(value);
 }
@@ -199,14 +206,14 @@ function refusal(name: string, value = "", bound = boundOf(name)): EnvironmentEr
   return new EnvironmentError(`Cannot set ${name} to ${quoteValue(value)}: it must be ${bound}`);
 }
 
-/** The operator's own service key, by value or by file: everybody can read arguments. */
+/** The service key of the command line. It is not a flag, because other users can see arguments. */
 interface ServiceKeySource {
   readonly key: string | undefined;
-  /** A file that holds it. Where both are given, the file counts. */
+  /** The path of a file that contains the key. It takes precedence over `key`. */
   readonly path: string | undefined;
 }
 
-/** Reads where the operator's own service key is. */
+/** Reads `COATCHECK_SERVICE_KEY` and `COATCHECK_SERVICE_KEY_FILE`. */
 export function readServiceKeySource(
   environment: NodeJS.ProcessEnv = process.env,
 ): ServiceKeySource {
@@ -236,7 +243,10 @@ function readTls(variables: z.output<typeof schema>): TlsFiles | undefined {
   return undefined;
 }
 
-/** Refuses an authority for a Redis without TLS: it would look as if the connection were protected. */
+/**
+ * Rejects a CA file for a Redis without TLS, because it would suggest that the connection is
+ * encrypted.
+ */
 function readRedisCa(variables: z.output<typeof schema>): string | undefined {
   const caPath = variables.COATCHECK_REDIS_CA;
   if (caPath !== undefined && variables.COATCHECK_REDIS_URL?.startsWith("rediss") !== true) {
@@ -247,7 +257,7 @@ function readRedisCa(variables: z.output<typeof schema>): string | undefined {
   return caPath;
 }
 
-/** Refuses a password file beside a password in the URL: nobody could tell which one counts. */
+/** Rejects a password file if the URL also has a password, because the combination is ambiguous. */
 function readRedisPasswordPath(variables: z.output<typeof schema>): string | undefined {
   const passwordPath = variables.COATCHECK_REDIS_PASSWORD_FILE;
   const url = variables.COATCHECK_REDIS_URL;
@@ -287,8 +297,8 @@ function parseListen(name: string, text: string): ListenAddress {
 }
 
 /**
- * Reads where metrics are to be served; `name` is the setting that says so. A port alone is this
- * machine's: what is not asked for is not shown to the network.
+ * Parses the address of a metrics endpoint. `name` identifies the setting in errors. A port without
+ * a host means 127.0.0.1, so that metrics are exposed to the network only on request.
  */
 export function parseMetricsListen(name: string, text: string): ListenAddress {
   const isPort = /^:?\d+$/.test(text);
@@ -297,7 +307,7 @@ export function parseMetricsListen(name: string, text: string): ListenAddress {
 
 function parseRedisUrl(text: string | undefined): string | undefined {
   if (text !== undefined && !/^rediss?(\+sentinel|\+cluster)?:\/\/\S+$/.test(text)) {
-    // The value is left out: it may be a URL with a password and one wrong letter (INC-15).
+    // The message omits the value, because a mistyped URL may still contain a password (INC-15).
     throw new EnvironmentError(
       "Cannot use COATCHECK_REDIS_URL: it must begin with redis://, rediss://, " +
         "redis[s]+sentinel:// or redis[s]+cluster://, and must not contain a space (write %20)",

@@ -2,21 +2,21 @@ import type { OtlpSettings } from "../../telemetry/otlp-export.js";
 import { normalizeOtelVariables, PROTOCOLS } from "./otel-variables.js";
 
 /*
- * Reads from OpenTelemetry's standard variables whether anything is exported. The standard's
- * default is to send everything to localhost. Here a signal is sent only if a variable names its
- * endpoint or its exporter, so that an authority opens no connection that nobody asked for.
+ * Reads the standard OpenTelemetry variables to decide what is exported. The standard's default is
+ * to send everything to localhost. The authority instead exports traces or metrics only if a
+ * variable names their endpoint or exporter, so that it opens no unexpected connection.
  */
 
-/** The time between two exports of metrics, in ms. Each asks every partition for its size. */
+/** The interval between metric exports, in ms. Each export queries the size of every partition. */
 const INTERVAL_MS = { default: 60_000, min: 100, max: 86_400_000 };
 
-/** Reads a variable. An empty one is not set, as the standard says. */
+/** Reads a variable. An empty value counts as unset, as OpenTelemetry specifies. */
 type Read = (name: string) => string | undefined;
 
-/** Throws for a variable whose value is outside its bound. */
+/** Throws the error for an invalid variable. `bound` describes the allowed values. */
 type Refuse = (name: string, bound: string) => never;
 
-/** Reads the settings of the export; undefined where nothing is exported. */
+/** Returns the settings of the OTLP export, or undefined if nothing is exported. */
 export function readOtlp(environment: NodeJS.ProcessEnv, refuse: Refuse): OtlpSettings | undefined {
   const variables = normalizeOtelVariables(environment);
   function read(name: string): string | undefined {

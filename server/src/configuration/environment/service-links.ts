@@ -1,7 +1,8 @@
 /*
  * Kubernetes puts the address of every Service of a namespace into the environment of every pod,
- * under the Service's name: a Service called "coatcheck" gives COATCHECK_PORT=tcp://10.3.104.46:7443
- * and seven more, one called "coatcheck-metrics" the same with METRICS in the names
+ * under the Service's name: a Service called "coatcheck" gives
+ * COATCHECK_PORT=tcp://10.3.104.46:7443 and seven more, one called "coatcheck-metrics" the same
+ * with METRICS in the names
  * (https://kubernetes.io/docs/concepts/services-networking/service/#environment-variables).
  */
 
@@ -13,8 +14,8 @@ const KINDS: readonly (readonly [name: RegExp, value: RegExp])[] = [
 ];
 
 /**
- * True if a variable is what Kubernetes tells of a Service, by its name and by its value: the
- * same name with a value that somebody typed, such as COATCHECK_PORT=7443, is a misspelt setting.
+ * True if Kubernetes set this variable for a Service. The value is checked as well as the name,
+ * because COATCHECK_PORT=7443, for example, is an operator's mistake and must be reported.
  */
 export function isServiceLink(name: string, value: string | undefined): boolean {
   return KINDS.some(([names, values]) => names.test(name) && values.test(value ?? ""));

@@ -14,7 +14,7 @@ describe("StateReport", () => {
     report = new StateReport(clock, (state) => told.push(state));
   });
 
-  /** The lines as words: the trouble, and how long it lasted. */
+  /** Formats each report as the problem and its duration. */
   function lines(): readonly string[] {
     return told.map(({ trouble, troubledMs }) => `${trouble ?? "well"} ${troubledMs}`);
   }
@@ -61,13 +61,16 @@ describe("StateReport", () => {
       clock.advance(100);
     }
 
-    // A minute of it and a little: five at once, and four more.
+    // Just over a minute of flapping gives a burst of five reports, and then four more.
     expect(told).toHaveLength(9);
     const untold = told.reduce((sum, { changesUntold }) => sum + changesUntold, 0);
     expect(untold + told.length).toBeGreaterThan(400);
   });
 
-  /** Notes changes without a pause: the first is a trouble, and an even number ends well. */
+  /**
+   * Notes alternating states without a pause. The first is a problem, so an even count ends
+   * healthy.
+   */
   function flap(changes: number): void {
     for (let change = 0; change < changes; change += 1) {
       report.note(change % 2 === 0 ? "away" : undefined);

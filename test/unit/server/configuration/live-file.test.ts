@@ -42,7 +42,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Follows the file; what it says is the id of its tenant. */
+/** Watches the file, and uses the id of its tenant as the settings. */
 function open(): LiveFile<string> {
   const file: LiveFile<string> = new LiveFile<string>({
     path,
@@ -245,7 +245,7 @@ describe("LiveFile", () => {
     const descriptor = openSync(path, "w");
     writeSync(descriptor, "tenants:\n");
     let next = 0;
-    // Slower than it is looked at, and each piece a whole configuration by itself.
+    // The write takes longer than a poll interval, and every partial file is a valid configuration.
     await eventually(
       () => {
         if (next < ids.length) writeSync(descriptor, `  - id: ${ids[next] ?? ""}\n`);
