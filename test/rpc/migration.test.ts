@@ -257,7 +257,7 @@ describe("ImportSessions", () => {
   ])("refuses an item for its %s", async (field, item) => {
     const { error } = await importOne(api, OLD, item);
 
-    expect(error?.message).toContain(`Cannot accept ${field}:`);
+    expect(error?.message).toContain(`Invalid field "${field}":`);
     expect((await exchange(api, OLD)).outcome).toBe(ValidationOutcome.NOT_FOUND);
   });
 });

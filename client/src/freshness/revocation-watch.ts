@@ -266,13 +266,13 @@ export class RevocationWatch {
       this.#deploymentId = deploymentId;
       return true;
     }
-    this.#startOver("another deployment answered");
+    this.#startOver("the response came from a different deployment");
     return false;
   }
 
   #meetCoverage({ coverage }: Source): boolean {
     if (this.coverage.meet(coverage)) return true;
-    this.#startOver("the tenants that are covered have changed");
+    this.#startOver("the set of tenants that this client may access has changed");
     return false;
   }
 

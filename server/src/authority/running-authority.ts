@@ -114,10 +114,7 @@ export class RunningAuthority implements Authority {
       await this.close();
       throw error;
     }
-    log.info(
-      { address: this.address, store: store.kind },
-      "the authority is listening for gRPC calls",
-    );
+    log.info({ address: this.address, store: store.kind }, "listening");
   }
 
   async drain(): Promise<void> {
@@ -140,10 +137,7 @@ export class RunningAuthority implements Authority {
   async #drain(): Promise<void> {
     const { health, watchers, guards, waits, log } = this.#parts;
     const deadline = systemClock.monotonicMs() + DRAIN_MS_MAX;
-    log.info(
-      { watchers: watchers.size, calls: guards.overload.inFlight },
-      "shutting down: draining watch streams and calls in flight",
-    );
+    log.info({ watchers: watchers.size, calls: guards.overload.inFlight }, "draining");
     health.drain();
     const reconnectMs = this.#options.drainReconnectMs ?? DRAIN_RECONNECT_MS;
     await within(deadline, watchers.drain(reconnectMs));
@@ -156,7 +150,7 @@ export class RunningAuthority implements Authority {
     // Health and reflection streams never end by themselves, so `stopped` may never resolve.
     await within(deadline, Promise.race([stopped, this.#answered()]));
     await this.close();
-    log.info({}, "shutdown complete");
+    log.info({}, "drained");
   }
 
   /** Resolves when the last unary call has finished and its response has had time to be sent. */

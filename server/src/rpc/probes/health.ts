@@ -148,7 +148,7 @@ export class Health {
     if (length > NAME_CHARS_MAX) {
       throw new RpcError(
         "INVALID_FIELD",
-        `Cannot accept service: it must be at most ${NAME_CHARS_MAX} characters, but it has ` +
+        `Invalid field "service": it must be at most ${NAME_CHARS_MAX} characters, but it has ` +
           `${length}; send a shorter name`,
       );
     }

@@ -139,7 +139,7 @@ export function brokenRule<Message>(
  */
 export function invalidField(field: string, bound: string, finding?: string): RpcError {
   const rest = finding === undefined ? `; ${CORRECT_IT}` : `, but ${finding}`;
-  return new RpcError("INVALID_FIELD", `Cannot accept ${field}: it must be ${bound}${rest}`, {
+  return new RpcError("INVALID_FIELD", `Invalid field "${field}": it must be ${bound}${rest}`, {
     metadata: { field, bound },
   });
 }

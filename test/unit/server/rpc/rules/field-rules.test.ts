@@ -137,7 +137,9 @@ describe.each(SUBJECTS)("the rules of $name", ({ table, valid }) => {
       const canary = "canary".repeat(limit.max);
       const message = errorOf(table, withField(valid, field, canary));
 
-      expect(message).toMatch(new RegExp(`^Cannot accept ${field}: it must be .*\\b${limit.max} `));
+      expect(message).toMatch(
+        new RegExp(`^Invalid field "${field}": it must be .*\\b${limit.max} `),
+      );
       expect(message).toContain(`, but it has ${canary.length} bytes; send a shorter value`);
       expect(message).not.toContain("canary");
     }
@@ -180,7 +182,7 @@ describe("the error for an invalid field", () => {
     });
 
     expect(errorOf(UPDATE_RULES, request)).toBe(
-      "Cannot accept remove: it must be a list of keys of 1 to 128 bytes each, " +
+      'Invalid field "remove": it must be a list of keys of 1 to 128 bytes each, ' +
         "but the entry at index 1 has 130 bytes; correct or remove it",
     );
   });
