@@ -4,10 +4,13 @@ import type { Store } from "../store/store.js";
 import { formatEnded } from "./archive-line.js";
 import { type Claim, FileSink, type LineBatch, type SinkFile } from "./file-sink.js";
 
-/** The sessions of one batch of the archive: about a megabyte where all are as large as they may be. */
+/** The maximum number of sessions per archive batch: about 1 MB if all have the maximum size. */
 const ARCHIVE_BATCH_MAX = 100;
 
-/** Makes the sink of ended sessions, of which `waitingMax` may wait in each partition. */
+/**
+ * Creates the sink that appends ended sessions to the archive file. Each partition queues at most
+ * `waitingMax` sessions for it.
+ */
 export function createArchiveFile(
   store: Pick<Store, "exportArchive">,
   { waitingMax, ...file }: SinkFile & Pick<ArchiveStep, "waitingMax">,

@@ -8,7 +8,7 @@ import { nameOf } from "./audit-line.js";
 
 const LINE = z.looseObject({ session_id: z.string().optional(), encrypted: z.string().optional() });
 
-/** Writes an ended session as one line of JSON, without the fields that are empty. */
+/** Formats an ended session as one line of JSON, omitting empty fields. */
 export function formatEnded(record: SessionRecord): string {
   const { end } = record;
   const expiry = end?.atMs === record.absoluteDeadlineMs ? "expired-absolute" : "expired-idle";
@@ -30,7 +30,10 @@ export function formatEnded(record: SessionRecord): string {
   );
 }
 
-/** Returns a line with its attributes in plain; undefined where it is damaged, or no key opens it. */
+/**
+ * Returns an archive line with its attributes decrypted. Returns undefined if the line is damaged
+ * or no key in the keyring can decrypt it.
+ */
 export function decryptLine(keyring: Keyring, line: string): string | undefined {
   try {
     const { encrypted, ...rest } = LINE.parse(JSON.parse(line));
@@ -51,7 +54,7 @@ function factsOf({ facts }: SessionRecord): Readonly<Record<string, unknown>> {
   try {
     session = Session.decode(facts);
   } catch {
-    // One damaged record must not keep those behind it from being written.
+    // A damaged record must not block the export of the records after it.
     return { unreadable: facts.toString("base64") };
   }
   const keyId = keyIdOf(facts);

@@ -3,10 +3,10 @@ import { AUDIT_STREAMS, type AuditTrail, type ExportStep } from "../store/audit-
 import { formatEntry } from "./audit-line.js";
 import { type Claim, FileSink, type LineBatch, type SinkFile } from "./file-sink.js";
 
-/** The entries of one batch: some 200 kB. */
+/** The maximum number of audit entries per exported batch, which is about 200 kB. */
 const BATCH_MAX = 500;
 
-/** Makes the second sink of the audit trail (S-45). */
+/** Creates the sink that copies the audit trail from the store to a file (S-45). */
 export function createAuditFile(trail: Pick<AuditTrail, "export">, file: SinkFile): FileSink {
   async function* read(step: Omit<ExportStep, "written">): AsyncGenerator<LineBatch, void> {
     let batch = await trail.export({ ...step, written: undefined });

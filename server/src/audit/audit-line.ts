@@ -2,7 +2,7 @@ import { status as GrpcCode } from "@grpc/grpc-js";
 
 import type { AuditEntry } from "../store/audit-trail.js";
 
-/** Writes an entry as one line of JSON, without the fields that are empty. */
+/** Formats an audit entry as one line of JSON, omitting empty fields. */
 export function formatEntry(entry: AuditEntry): string {
   const { revision } = entry;
   const fields = {
@@ -23,7 +23,7 @@ export function formatEntry(entry: AuditEntry): string {
   return JSON.stringify(fields, (_name, value: unknown) => (value === "" ? undefined : value));
 }
 
-/** A word as the contract spells it. */
+/** Converts a kebab-case name, such as "user-logout", to snake_case, as in the gRPC API. */
 export function nameOf(word: string): string {
   return word.replaceAll("-", "_");
 }

@@ -4,7 +4,7 @@ import { printableJson } from "../base/printable.js";
 
 const LINE_END = 0x0a;
 
-/** A file that only grows, by whole lines of JSON. */
+/** An append-only file with one JSON value per line. */
 export class LineFile {
   readonly #path: string;
 
@@ -13,11 +13,11 @@ export class LineFile {
   }
 
   /**
-   * Appends lines, and resolves once the disk has them. Rejects with the system's error, also
-   * where there is no line and the file cannot be opened.
+   * Appends lines, and resolves once they are flushed to disk. Rejects with the system error if the
+   * file cannot be opened or written. It opens the file even if `lines` is empty.
    *
-   * The file is opened for each call, so that one that was renamed or deleted is begun anew. Where
-   * somebody died in the middle of a line, the next one begins on its own.
+   * Each call reopens the file, so a file that was renamed or deleted is created again. If an
+   * earlier writer crashed in the middle of a line, the new data starts on a new line.
    */
   async append(lines: readonly string[]): Promise<void> {
     const file = await open(this.#path, "a+", 0o640);
@@ -33,7 +33,7 @@ export class LineFile {
   }
 }
 
-/** True if the last line of a file has no end. */
+/** Returns true if the file is not empty and does not end with a newline. */
 async function endsInLine(file: FileHandle): Promise<boolean> {
   const { size } = await file.stat();
   if (size === 0) {

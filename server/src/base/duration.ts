@@ -1,4 +1,4 @@
-/** The units of a duration, from the largest to the smallest, in ms. */
+/** The units that `formatDuration` uses, from largest to smallest, with their lengths in ms. */
 const UNITS = [
   ["d", 86_400_000],
   ["h", 3_600_000],
@@ -17,7 +17,7 @@ const SPELLINGS: readonly (readonly [RegExp, number])[] = [
   [/^(?:ms|msecs?|millis|milliseconds?)$/, 1],
 ];
 const TERM = /(\d{1,9}(?:\.\d{1,9})?)\s?([a-z]+)\s?/giy;
-/** ISO 8601, without years and months. */
+/** Matches an ISO 8601 duration that has no years or months. */
 const ISO = /^P(\d+W)?(\d+D)?(?:T(\d+H)?(\d+M)?([\d.]+S)?)?$/i;
 const LENGTH_MAX = 100;
 
@@ -44,7 +44,10 @@ export function parseDuration(input: string): number {
   return length > 0 && length === text.length && Math.abs(totalMs - wholeMs) < 1e-4 ? wholeMs : NaN;
 }
 
-/** Writes whole milliseconds as `parseDuration` reads them, in the largest unit that fits. */
+/**
+ * Formats a whole number of milliseconds in the largest unit that divides it evenly, such as `90s`
+ * or `2h`. `parseDuration` accepts the result.
+ */
 export function formatDuration(durationMs: number): string {
   const [unit, unitMs] =
     UNITS.find(([, ms]) => durationMs >= ms && durationMs % ms === 0) ?? (["s", 1000] as const);

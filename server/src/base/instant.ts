@@ -1,4 +1,7 @@
-/** A string that names no single instant. `why` fits after "it" and does not quote the string. */
+/**
+ * The error for a date string that is invalid or ambiguous. `why` completes a sentence that begins
+ * with "It", and never quotes the input.
+ */
 export class InstantError extends Error {
   override readonly name = "InstantError";
   readonly why: string;
@@ -9,11 +12,11 @@ export class InstantError extends Error {
   }
 }
 
-/** An instant that was read from a string. */
+/** A point in time that was parsed from a string. */
 export interface ParsedInstant {
   /** Milliseconds since 1970. */
   readonly atMs: number;
-  /** False if the string has no time zone, so that the rule of `parseInstant` chose one. */
+  /** False if the string has no time zone, in which case `parseInstant` assumed one. */
   readonly hasZone: boolean;
 }
 
@@ -34,7 +37,10 @@ const ZONES = new Map(
 const EPOCH = /^(\d{9,13}|\d{16}|\d{19})(?:\.\d+)?$/;
 const ISO_DATE = /^\d{4}-\d\d(?:-\d\d)?$/;
 const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*/;
-/** The names that JavaScript, Java and Go print after an offset, and Go's monotonic clock. */
+/**
+ * Matches the text to ignore after a UTC offset: the zone name that JavaScript, Java and Go print
+ * there, and Go's monotonic clock reading.
+ */
 const AFTER_OFFSET = /(?<=:\d\d(?:\.\d{1,9})? ?(?:gmt)?(?:[+-]\d\d:?\d\d|z))(?: ?[([].*| \D.*)$/;
 const TIME =
   /(?:(?<=\d)t|\s)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?(?: ?([ap]m))?(?: ?([a-z]+))?(?: ?([+-])(\d\d?)(?::?(\d\d))?)?(?=\s|$)/;
@@ -82,7 +88,10 @@ function readDate(text: string): readonly [year: number, month: number, day: num
   return [year, month, day];
 }
 
-/** Sorts the words of a date into year, month and day. Returns nothing if they are no date. */
+/**
+ * Orders the parts of a date as year, month and day. Returns an empty array if they do not form a
+ * date, and throws an `InstantError` if day and month are ambiguous.
+ */
 function inOrder(words: readonly string[]): readonly number[] {
   const year = words.find((word) => /^\d{4}$/.test(word));
   const numbers = words.filter((word) => /^\d\d?$/.test(word)).map(Number);

@@ -1,6 +1,9 @@
 import { decodeText } from "./text.js";
 
-/** The error of a file that is not the expected PEM. `why` fits after "it" and quotes nothing. */
+/**
+ * The error for a file that does not contain the expected PEM. `why` completes a sentence that
+ * begins with "it", and never quotes the file's content.
+ */
 export class PemError extends Error {
   override readonly name = "PemError";
   readonly why: string;
@@ -12,8 +15,8 @@ export class PemError extends Error {
 }
 
 /**
- * Returns PEM as OpenSSL reads it, whatever its encoding, line ends and indentation. Throws a
- * `PemError` if it has no usable block with the label.
+ * Normalizes the encoding, line endings and indentation of a PEM file so that OpenSSL accepts it.
+ * Throws a `PemError` if the file has no usable block with the given label.
  */
 export function readPem(bytes: Buffer, label: "CERTIFICATE" | "PRIVATE KEY"): string {
   // Trimming each line also removes the byte-order marks of concatenated files.

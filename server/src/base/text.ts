@@ -23,12 +23,15 @@ export function readSecretFile(path: string, bytesMax: number): string {
   return readTextFile(path, bytesMax).trim();
 }
 
-/** Makes the decoder for a stream that begins with these bytes. */
+/** Creates a text decoder for the encoding detected from a stream's first bytes. */
 export function decoderFor(start: Buffer): TextDecoder {
   return new TextDecoder(encodingOf(start));
 }
 
-/** Without a mark, UTF-16 shows in the zero bytes of its first two characters, if they are ASCII. */
+/**
+ * Detects the encoding from the byte-order mark. Without a mark, it recognizes UTF-16 by the zero
+ * bytes in the first two characters, which works if they are ASCII.
+ */
 function encodingOf([first, second, third, fourth]: Buffer): string {
   if (first === 0xff && second === 0xfe) return "utf-16le";
   if (first === 0xfe && second === 0xff) return "utf-16be";

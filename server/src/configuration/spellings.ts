@@ -1,9 +1,12 @@
 import { redact } from "../base/redact.js";
 
-/** The length at which a message cuts a value short. */
+/** The maximum number of characters of a value that an error message quotes. */
 const SHOWN_CHARS_MAX = 80;
 
-/** Reads `true`, `yes`, `on`, `1` and their opposites in any case. Undefined for anything else. */
+/**
+ * Parses `true`, `yes`, `on`, `1` and their opposites, ignoring case. Returns undefined for any
+ * other string.
+ */
 export function parseBoolean(text: string): boolean | undefined {
   if (/^(?:true|yes|on|1)$/i.test(text)) return true;
   return /^(?:false|no|off|0)$/i.test(text) ? false : undefined;
@@ -14,7 +17,10 @@ export function cleanValue(value: string): string {
   return value.trim().replace(/^(["'])(.*)\1$/, "$2");
 }
 
-/** Quotes a refused value for a message: shortened, and without tokens or the login of a URL. */
+/**
+ * Quotes an invalid value for an error message, truncated and with tokens and URL credentials
+ * redacted.
+ */
 export function quoteValue(value: string): string {
   const login = value.lastIndexOf("@");
   const shown = login < 0 ? value : `[redacted]${value.slice(login)}`;

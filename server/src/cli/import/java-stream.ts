@@ -1,16 +1,23 @@
-// Reads Java's object serialization stream as plain data, and runs nothing of it. The grammar is in
-// chapter 6 of the Java Object Serialization Specification. The libraries on npm decode its strings
-// as standard UTF-8, which garbles emoji, and trust the lengths and nesting that a stream declares.
+// Parses Java's object serialization format as plain data, without executing anything. The grammar
+// is in chapter 6 of the Java Object Serialization Specification. The libraries on npm are not used
+// because they decode strings as standard UTF-8, which garbles emoji, and trust the lengths and
+// nesting that a stream declares.
 
 import { checkDepth, DecodeError } from "./unreadable.js";
 
-/** The first bytes of every stream. */
+/** The magic number and version at the start of every Java serialization stream. */
 export const JAVA_MAGIC = Buffer.from("aced0005", "hex");
 
-/** The values and class levels in one stream. A few bytes can refer to a long class hierarchy. */
+/**
+ * The maximum number of values and class-hierarchy levels to process in one stream. A size limit is
+ * not enough, because a few bytes can refer to a long class hierarchy.
+ */
 const STEPS_MAX = 1_000_000;
 
-/** V8 hashes very long strings by their length alone, which would make a map of fields slow. */
+/**
+ * Field names are limited because V8 hashes very long strings by their length alone, which would
+ * make the map of fields slow.
+ */
 const FIELD_NAME_LENGTH_MAX = 1024;
 
 const FIRST_HANDLE = 0x7e0000;
@@ -35,8 +42,8 @@ const LISTS = /^java\.util\.(?:ArrayList|ArrayDeque|LinkedList|CollSer)$/;
 const MAPS = /^java\.util\.(?:HashMap|Hashtable|EnumMap)$/;
 
 /**
- * An instance of a class. A field of a subclass hides an inherited field of the same name. A list
- * has its elements in the field `list`, and a map has its entries with string keys in `obj`.
+ * A deserialized Java object. A subclass's field hides an inherited field of the same name. A Java
+ * list has its elements in the field `list`, and a Java map has its string-keyed entries in `obj`.
  */
 export class JavaObject {
   readonly className: string;
@@ -166,7 +173,7 @@ class JavaStream {
 
   #array({ name }: JavaClass): unknown {
     const length = this.#number(4);
-    // Applications keep whole files in byte arrays, and no path leads into them.
+    // Skip byte arrays. They can hold whole files, and a field path cannot select their content.
     if (name === "[B") {
       this.#skip(length);
       return this.#register(new JavaObject(name));
@@ -190,7 +197,10 @@ class JavaStream {
     return type === "D" ? bytes.readDoubleBE(this.#skip(8)) : malformed();
   }
 
-  /** Reads the objects that a class wrote by itself, and skips the primitive data between them. */
+  /**
+   * Reads the objects that a class's custom serialization code wrote, and skips the primitive data
+   * between them.
+   */
   #customData(): unknown[] {
     const values: unknown[] = [];
     while (!this.#takes(TAG.end)) {
@@ -235,7 +245,7 @@ class JavaStream {
     return this.#bytes.readUIntBE(this.#skip(length), length);
   }
 
-  /** Moves past some bytes, and returns the position of the first. */
+  /** Advances by `length` bytes, and returns the offset of the first skipped byte. */
   #skip(length: number): number {
     if (length > this.#bytes.length - this.#at) malformed();
     this.#at += length;

@@ -1,33 +1,37 @@
-// The paths of `--unless` and `--map actor=` restrict only the sessions that have them, so a typo
-// would silently grant more. A store may also have no such session, which is no error.
+// Detects typos in the field paths of `--unless` and `--map actor=`. These options restrict only
+// the sessions that contain the path, so a typo would silently import sessions without the
+// restriction. An unmatched path alone is not an error, because the source may have no such
+// session.
 
 import type { Fields } from "./fields.js";
 import { fieldsOf, type Mapping } from "./mapping.js";
 import type { ReadRecords } from "./record-reader.js";
 import { UnreadableError } from "./unreadable.js";
 
-/** A path that no session has, although some session has a name much like it. */
+/** The error for a field path that matches no session, although a similar field name exists. */
 export class MistypedPathError extends Error {
   override readonly name = "MistypedPathError";
 }
 
-/** The names of one record that are compared, the outermost first. */
+/** The maximum number of field names to compare per record, starting with the outermost. */
 const NAMES_MAX = 10_000;
 const NAME_LENGTH_MAX = 200;
 
-/** A shorter name is within one edit of too many others. */
+/**
+ * The minimum name length for typo detection. Shorter names are within one edit of too many others.
+ */
 const TYPO_LENGTH_MIN = 4;
 
 /**
- * Reads sessions until it has seen each of these paths, and returns those that no session has.
- * Throws a `MistypedPathError` if one of them looks like a mistake.
+ * Scans sessions until it has found every path of `--unless` and `--map actor=`, and returns the
+ * paths that no session contains. Throws a `MistypedPathError` if one of them looks like a typo.
  */
 export async function findUnusedMarkers(
   pages: AsyncIterable<ReadRecords>,
   mapping: Mapping,
 ): Promise<string[]> {
   const paths = [mapping.unless ?? [], mapping.map?.actor ?? []].flat();
-  // Each path not seen yet, with a similar name that was seen.
+  // Maps each path that has not been found yet to a similar field name, if one was found.
   const unused = new Map<string, string | undefined>(paths.map((path) => [path, undefined]));
   if (unused.size === 0) return [];
   for await (const { records } of pages) {
@@ -52,7 +56,7 @@ function inspect(fields: Fields, unused: Map<string, string | undefined>): void 
       else if (similar === undefined && value !== null)
         unused.set(path, similarName(fields, missing));
     } catch (error) {
-      // The import refuses this record.
+      // Skip an unreadable record here, because the import itself rejects it.
       if (!(error instanceof UnreadableError)) throw error;
     }
   }
@@ -72,7 +76,7 @@ function simplified(name: string): string {
   return name.toLowerCase().replaceAll(/^sessionattr:|[\s_-]/g, "");
 }
 
-/** Returns whether two names are equal but for one added, changed or swapped character. */
+/** Returns true if two names are equal or differ by one added, changed or transposed character. */
 function isSimilar(a: string, b: string): boolean {
   if (a === b) return true;
   if (Math.max(a.length, b.length) < TYPO_LENGTH_MIN) return false;

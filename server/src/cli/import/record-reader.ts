@@ -6,46 +6,55 @@ import type { Redis } from "ioredis";
 import { systemClock } from "../../base/clock.js";
 import { requireDatabase } from "../../store/redis/link/database.js";
 
-/** The keys that are sessions. */
+/** The key prefix and Redis type that identify sessions in the source store. */
 export interface ForeignKeys {
   readonly prefix: string;
   readonly type: "string" | "hash";
 }
 
-/** A session as another store keeps it. */
+/** A session record as read from the source store. */
 export interface ForeignRecord {
-  /** The key without its prefix: a secret. */
+  /** The old session id, which is the key without its prefix. It is a secret. */
   readonly id: string;
   readonly value: Buffer | Readonly<Record<string, Buffer>>;
-  /** The end of the key's TTL by this machine's clock, never too late. Undefined: it has none. */
+  /**
+   * When the key expires, by this machine's clock. The estimate may be early but is never late.
+   * Undefined if the key has no TTL.
+   */
   readonly expiresAtMs: number | undefined;
 }
 
-/** The result of reading some keys. */
+/** The result of reading one batch of keys from the source store. */
 export interface ReadRecords {
   readonly records: readonly ForeignRecord[];
-  /** The reason for each key that was refused. */
+  /** One message for each key that was rejected, giving the reason. */
   readonly refusals?: readonly string[];
 }
 
-/** The largest string, or the largest sum of a hash's field names and values. */
+/** The maximum size of a record: a string's length, or the total of a hash's names and values. */
 const RECORD_BYTES_MAX = 4_194_304;
 
-/** The most that one read may bring. It allows for the overhead of Redis and its protocol. */
+/**
+ * The maximum bytes to receive per read. The margin covers Redis's memory and protocol overhead.
+ */
 const READ_BYTES_MAX = 2 * RECORD_BYTES_MAX;
 
 const CONNECT_DEADLINE_MS = 12_000;
 
 const TOO_LARGE = `the value has more than ${RECORD_BYTES_MAX} bytes; redis-cli --memkeys finds such keys`;
 
-/** A record, the reason for a refusal, or undefined for a key that is gone or of another type. */
+/**
+ * The result for one key: a record, the reason why it was rejected, or undefined if the key no
+ * longer exists or has another type.
+ */
 type Outcome = ForeignRecord | string | undefined;
 
 /**
  * Reads the sessions of one Redis node with bounded memory.
  *
- * It asks for the size of each key first. The Redis user may lack those commands, and a value may
- * grow meanwhile, so it also has a connection of its own, which it drops if a reply is too long.
+ * The reader checks each key's size before it fetches the value. The Redis user may lack permission
+ * for that check, and a value may grow after it. The reader therefore uses a dedicated connection,
+ * which it closes if a reply is too large.
  */
 export class RecordReader {
   readonly #node: Redis;
@@ -58,7 +67,7 @@ export class RecordReader {
     this.#wanted = wanted;
   }
 
-  /** Yields the sessions among some keys, a few megabytes at a time. */
+  /** Yields the sessions stored under `keys`, a few megabytes at a time. */
   async *read(keys: readonly Buffer[]): AsyncGenerator<ReadRecords> {
     const prefix = Buffer.from(this.#wanted.prefix);
     const sessions = keys.filter((key) => key.subarray(0, prefix.length).equals(prefix));
@@ -82,7 +91,10 @@ export class RecordReader {
     this.#connection = undefined;
   }
 
-  /** Returns the approximate size of a key. An unknown size is the largest, to be read alone. */
+  /**
+   * Returns the approximate size of a key's value. If the size cannot be measured, returns the
+   * maximum, so that the key is fetched on its own.
+   */
   async #measure(key: Buffer): Promise<number> {
     if (!this.#canMeasure) return READ_BYTES_MAX;
     const node = this.#node;
@@ -120,7 +132,7 @@ export class RecordReader {
       if (received > READ_BYTES_MAX) this.close();
     }
     if (keys.length === 1) return [TOO_LARGE];
-    // A value has grown since it was measured, and only reading each alone shows which.
+    // A value has grown since it was measured. Fetch each key separately to find out which.
     const outcomes: Outcome[] = [];
     for (const key of keys) outcomes.push(...(await this.#fetchWithinLimit([key])));
     return outcomes;
@@ -149,7 +161,7 @@ export class RecordReader {
     });
     this.#connection = connection;
     requireDatabase(connection, connection.options.db ?? 0);
-    // A failure reaches the caller through the commands that it ends.
+    // The error event can be ignored, because a connection error also rejects the pending commands.
     connection.on("error", () => undefined);
     const signal = AbortSignal.timeout(CONNECT_DEADLINE_MS);
     await Promise.all([once(connection, "ready", { signal }), connection.connect()]);

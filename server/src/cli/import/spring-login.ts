@@ -1,5 +1,6 @@
-// Decides who is logged in to a Spring session, as Spring Security would. A stored object has fields
-// but no methods, so only Spring's own classes reveal what getName() and isAuthenticated() return.
+// Determines the logged-in user of a Spring session, as Spring Security would. A serialized object
+// has fields but no methods, so the results of getName() and isAuthenticated() can be inferred only
+// for Spring's own classes.
 
 import { type Fields, member, nameOf } from "./fields.js";
 import { JavaObject } from "./java-stream.js";
@@ -11,7 +12,7 @@ export interface Login {
   readonly actor: string;
 }
 
-/** What the operator has stated about logins. */
+/** The import options with which the operator describes how to recognize a login. */
 export interface LoginRules {
   readonly map?: { readonly subject?: string; readonly actor?: string };
   /** The application's own `Authentication` classes that stand for a complete login. */
@@ -35,14 +36,20 @@ const SAML = `${PACKAGE}saml2.provider.service.authentication.Saml2Authenticatio
 const JWT = `${PACKAGE}oauth2.server.resource.authentication.JwtAuthenticationToken`;
 const SWITCH_USER = `${PACKAGE}web.authentication.switchuser.SwitchUserGrantedAuthority`;
 
-/** Spring has no JSON mapping for these, and by default rejects a session that holds one as JSON. */
+/**
+ * Authentication classes that need Java serialization. Spring has no JSON mapping for them, and by
+ * default rejects a JSON session that contains one.
+ */
 const JAVA_ONLY_CLASSES = new Set([
   JWT,
   `${PACKAGE}authentication.ott.OneTimeTokenAuthenticationToken`,
   `${PACKAGE}oauth2.server.resource.authentication.BearerTokenAuthentication`,
 ]);
 
-/** The known classes of a context and its authentication. JSON may name no class. */
+/**
+ * The recognized security context and authentication classes. The empty string stands for JSON that
+ * has no class name.
+ */
 const LOGIN_CLASSES = new Set([
   ...["", CONTEXT_CLASS, OAUTH2, SAML, ...JAVA_ONLY_CLASSES],
   `${PACKAGE}authentication.UsernamePasswordAuthenticationToken`,
@@ -50,7 +57,10 @@ const LOGIN_CLASSES = new Set([
   `${PACKAGE}web.authentication.preauth.PreAuthenticatedAuthenticationToken`,
 ]);
 
-/** Reads the name of a principal, by its exact class: a subclass may override the getter. */
+/**
+ * Functions that read a principal's name, by exact class name. Subclasses are not matched, because
+ * they may override the getter.
+ */
 const PRINCIPALS = new Map<string, (principal: unknown) => unknown>([
   [`${PACKAGE}core.userdetails.User`, (user) => member(user, "username")],
   [`${PACKAGE}ldap.userdetails.LdapUserDetailsImpl`, (user) => member(user, "username")],
@@ -63,11 +73,13 @@ const PRINCIPALS = new Map<string, (principal: unknown) => unknown>([
   ],
 ]);
 
-/** Customary names for the only role of a user who has yet to pass a second step. */
+/** Matches role names commonly given to a user who has not yet completed a second login step. */
 const INTERIM_ROLE =
   /PRE_?(?:AUTH|VERIF|2FA|MFA|OTP)|(?:2FA|MFA|OTP|FACTOR)\w{0,20}(?:REQUIRED|PENDING)|PARTIAL(?:LY)?_AUTH|ROLE_CHANGE_PASSWORD/i;
 
-/** Returns the login of a session. Throws an `UnreadableError` if that is uncertain. */
+/**
+ * Returns a session's user and impersonator. Throws an `UnreadableError` if either is uncertain.
+ */
 export function springLogin(fields: Fields, rules: LoginRules): Login {
   const context = contextField(fields, rules);
   if (context === undefined) return loginWithoutSecurity(fields, rules);
@@ -85,11 +97,15 @@ export function springLogin(fields: Fields, rules: LoginRules): Login {
   return { subject, actor: actorOf(fields, token, rules) };
 }
 
-/** Returns the field for the security context, or undefined if nothing shows Spring Security. */
+/**
+ * Returns the name of the hash field for the security context, or undefined if the session shows no
+ * sign of Spring Security.
+ */
 function contextField(fields: Fields, { map }: LoginRules): string | undefined {
   const { hashFields } = fields;
   if (hashFields.includes(CONTEXT)) return CONTEXT;
-  // An application can rename the attribute, and its mapping then leads through that name.
+  // An application can rename the context attribute. The `--map subject` path then starts with the
+  // new name.
   const [renamed = "", inner] = map?.subject?.split(WITHIN_AUTHENTICATION) ?? [];
   if (inner !== undefined && classOf(fields.get(renamed)) === CONTEXT_CLASS) return renamed;
   const hasTraces = hashFields.some((name) => name.startsWith("sessionAttr:SPRING_SECURITY_"));
@@ -108,7 +124,8 @@ function loginWithoutSecurity(fields: Fields, { map, requireRole }: LoginRules):
 
 function isComplete(token: unknown, rules: LoginRules): boolean {
   const type = classOf(token);
-  // The JSON of these logins omits the flag, and Spring reads them back as authenticated.
+  // The JSON of OAuth2 and SAML logins omits the `authenticated` flag, and Spring deserializes them
+  // as authenticated.
   const isAuthenticated = member(token, "authenticated") ?? [OAUTH2, SAML].includes(type);
   if (isAuthenticated !== true || type === ANONYMOUS) return false;
   const roles = authoritiesOf(token).map(roleOf);
@@ -149,7 +166,10 @@ function actorOf(fields: Fields, token: unknown, { map = {} }: LoginRules): stri
   );
 }
 
-/** Names the impersonator in the same way as the subject, so that both are the same kind of id. */
+/**
+ * Reads the impersonator's name in the same way as the subject's, so that both are the same kind of
+ * id.
+ */
 function nameLikeSubject(source: unknown, subjectPath: string | undefined): string | undefined {
   if (subjectPath === undefined) return knownName(source);
   const names = subjectPath.split(WITHIN_AUTHENTICATION)[1]?.split(".");
@@ -192,12 +212,12 @@ function nameAttributeOf(user: unknown): unknown {
 
 function entriesOf(map: unknown): unknown {
   let inner = map;
-  // Older versions of Java wrap an unmodifiable map again each time.
+  // Older Java versions add a wrapper each time a map is made unmodifiable, so unwrap repeatedly.
   for (let wrappers = 0; wrappers < 4; wrappers += 1) inner = member(inner, "m") ?? inner;
   return map instanceof JavaObject ? member(inner, "obj") : map;
 }
 
-/** Unwraps a whole number: a Java box, or Jackson's `["java.lang.Long", 1]`. */
+/** Unwraps a boxed Java `Long` or `Integer`, or Jackson's form `["java.lang.Long", 1]`. */
 function unboxed(value: unknown): unknown {
   if (/^java\.lang\.(?:Long|Integer)$/.test(classOf(value))) return member(value, "value");
   return Array.isArray(value) && value[0] === "java.lang.Long" ? value[1] : value;

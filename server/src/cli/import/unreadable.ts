@@ -1,14 +1,20 @@
-/** A record that is refused. The message names a path or a class at most, and never a value. */
+/**
+ * The error for a source record that cannot be imported. Its message may name a field path or a
+ * class, but never includes a value.
+ */
 export class UnreadableError extends Error {
   override readonly name = "UnreadableError";
 }
 
-/** Bytes that a decoder refuses. The message fits after the name of the value. */
+/**
+ * The error for a value that cannot be decoded. Its message completes a sentence that begins with
+ * the value's name.
+ */
 export class DecodeError extends Error {
   override readonly name = "DecodeError";
 }
 
-/** The deepest nesting of a JSON or Java value. */
+/** The maximum nesting depth of a JSON or Java value. */
 const DEPTH_MAX = 256;
 
 /** Throws a `DecodeError` if a value is nested too deeply. */

@@ -20,13 +20,17 @@ import type { Store } from "../../store/store.js";
 import type { CallContext } from "../calls/call-context.js";
 
 /*
- * Adds up the statistics of the partitions for GetStats. A subject is in one partition, so their
- * numbers add up too. Peaks do only where they were at the same time: they are added hour by hour.
+ * Sums the statistics of all partitions for GetStats. Each subject belongs to one partition, so
+ * counts of unique subjects can be summed too. Partitions peak at different times, so their peaks
+ * are summed per hour, and the highest hourly sum is reported.
  */
 
 const HOURS = DAY_MS / HOUR_MS;
 
-/** Reads a period that ends today. Fails as a whole where a partition is away. */
+/**
+ * Returns the statistics of the last `days` days, including today. The whole call fails if any
+ * partition is unreachable.
+ */
 export async function readPeriod(
   store: Pick<Store, "readStatistics" | "now">,
   { tenantId, days }: GetStatsRequest,
@@ -63,7 +67,10 @@ export async function readPeriod(
   };
 }
 
-/** Lists the peak of each hour. One without a change had as many sessions as the next began with. */
+/**
+ * Returns a partition's peak session count for each hour. An hour without changes has no stored
+ * peak, so it takes the count with which the next hour began.
+ */
 function hourlyPeaks({ counted, days }: PartitionStatistics): readonly number[] {
   const latestFirst: number[] = [];
   let level = counted;

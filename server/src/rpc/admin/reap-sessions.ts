@@ -7,7 +7,7 @@ import type { CallContext } from "../calls/call-context.js";
 import { REAP_RULES } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
 
-/** Makes one round of the reaper, one partition after the other. */
+/** Handles ReapSessions by running one reaper round in each partition in turn. */
 export async function reapSessions(
   store: Store,
   request: ReapSessionsRequest,

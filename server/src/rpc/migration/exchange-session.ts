@@ -14,9 +14,10 @@ import { rotateInPlace } from "../session/rotate-in-place.js";
 import type { SessionEnvironment } from "../session/session-environment.js";
 
 /**
- * Hands out the first token of an imported session. The mapping only finds the session, and a
- * rotation decides. It is a PERIODIC one, because a browser sends many requests with its old cookie
- * before it has the first answer, and each of them needs the same token.
+ * Exchanges an old session id for the imported session's first token. The import mapping only
+ * locates the session, and a token rotation decides whether the exchange succeeds. The rotation is
+ * PERIODIC because a browser may send several requests with its old cookie before the first
+ * response arrives, and all of them must get the same token.
  */
 export async function exchangeSession(
   environment: SessionEnvironment,

@@ -43,24 +43,28 @@ import {
 import { CREATION_ALLOWANCE_MS, termsOf } from "../session/terms.js";
 
 /*
- * ImportSessions, and the reason that each session is imported once.
+ * Implements ImportSessions, which imports each old session at most once.
  *
- * A session lives in the partition of its subject, and whoever has only the old cookie does not
- * know the subject. A script touches one partition, so there are two mappings. The creation mapping
- * is written in one step with the session and outlives it: no repeat creates another. The exchange
- * mapping lies where the old id alone leads, and is written afterwards, by the first attempt that
- * gets so far. Until then nobody can use the session, and every revocation reaches it.
+ * A session is stored in its subject's partition, but a request with only the old cookie does not
+ * identify the subject. A Redis script can access only one partition, so an import writes two
+ * mappings. The creation mapping is written atomically with the session and outlives it, so a
+ * repeated import cannot create a second session. The exchange mapping is stored in a partition
+ * derived from the old id, and is written afterwards by the first attempt that reaches that step.
+ * Until then, the session cannot be used, but revocations already apply to it.
  */
 
 const DAY_MS = 86_400_000;
 
-/** The time for which mappings outlive the old session, which its user may keep alive between two imports. */
+/**
+ * How long the mappings outlive the old session's expiry. The margin is needed because the user may
+ * extend the old session between two imports.
+ */
 const MAPPING_MARGIN_MS = 30 * DAY_MS;
 
-/** The life that an old session is taken to have left at most: browsers keep no cookie for longer. */
+/** The longest remaining lifetime assumed for an old session. Browsers cap cookies at 400 days. */
 const FOREIGN_LIFE_MAX_MS = 400 * DAY_MS;
 
-/** A call of ImportSessions, with the rules of a new session. */
+/** One ImportSessions call, with the validation rules of CreateSession. */
 interface ImportCall {
   readonly environment: SessionEnvironment;
   readonly rules: RuleTable<CreateSessionRequest>;
@@ -68,17 +72,20 @@ interface ImportCall {
   readonly context: CallContext;
 }
 
-/** The import of one session. */
+/** The data needed to import one session. */
 interface Import extends ImportCall {
   readonly id: ForeignId;
   readonly session: CreateSessionRequest;
   readonly idleExpiresAt: Timestamp | undefined;
-  /** The place of the creation mapping. */
+  /** The partition and key of the creation mapping. */
   readonly mapping: { readonly partition: number; readonly ticket: string };
   readonly keepMs: number;
 }
 
-/** Imports one session, or says what has become of it. Rejects as CreateSession does. */
+/**
+ * Imports one session, or reports its status if it has expired or was imported before. Rejects with
+ * the same errors as CreateSession.
+ */
 export async function importSession(call: ImportCall, item: ForeignSession): Promise<ImportResult> {
   enforceRules(IMPORT_ITEM_RULES, item);
   const { environment, request } = call;
@@ -118,7 +125,10 @@ function isShortened(one: Import, { idleTimeoutMs, absoluteTimeoutMs }: SessionP
   );
 }
 
-/** Finds the terms of the session, or refuses it. It evicts nothing: what is here is in use, and newer. */
+/**
+ * Returns the policy for an imported session, or throws if the session is not allowed. An import
+ * never evicts existing sessions, because they are newer and in use.
+ */
 function admitTerms({ environment, session }: Import): SessionPolicy {
   refuseDeniedNames("attributes", session.attributes, environment.deniedAttributes);
   return { ...termsOf(environment, session), limitAction: "deny", deviceLimitAction: "deny" };
@@ -147,7 +157,8 @@ async function create(one: Import): Promise<ImportResult> {
   );
   if (result.kind === "claimed") return await lookUp(one, result.sessionId);
   if (result.kind === "limit-reached" || result.kind === "device-full") {
-    // For good: else it would take the room that "log out everywhere" makes.
+    // Void the mapping so that later imports also skip this session. Otherwise it could be imported
+    // after "log out everywhere" frees capacity.
     const held = await environment.store.keepTicket({ ...mapping, keepMs, sessionId: VOID });
     return held === VOID ? answer(ImportOutcome.OVER_LIMIT) : await lookUp(one, held);
   }
@@ -173,8 +184,9 @@ async function lookUp({ environment }: Import, sessionId = VOID): Promise<Import
 }
 
 /**
- * Writes the exchange mapping. Where it holds something else, the user has logged out meanwhile, or
- * the old id has passed to another subject, who must not get the session of the first: both end.
+ * Writes the exchange mapping. If the mapping already has a different value, either the user has
+ * logged out in the meantime or the old id now belongs to another subject, who must not get the
+ * first subject's session. Both the mapped session and this one are then revoked.
  */
 async function publish(one: Import, result: ImportResult): Promise<ImportResult> {
   const { sessionId } = result;
@@ -187,7 +199,7 @@ async function publish(one: Import, result: ImportResult): Promise<ImportResult>
 }
 
 async function end({ environment, context }: Import, sessionId = VOID): Promise<void> {
-  // Revoking what has no record any more would be an event, at every import.
+  // Skip a session whose record is gone. Revoking it would append a log event on every import.
   if ((await recordOf(environment, sessionId)) === undefined) return;
   const request = RevokeSessionRequest.create({
     target: { $case: "sessionId", value: sessionId },
@@ -197,7 +209,10 @@ async function end({ environment, context }: Import, sessionId = VOID): Promise<
   await revokeSession(environment, request, context);
 }
 
-/** The time that a session created now may have until an instant, in ms; Infinity without one. */
+/**
+ * Returns the ms until `at`, minus the time allowed for creating the session. Returns Infinity if
+ * `at` is undefined.
+ */
 function msUntil({ environment }: ImportCall, at: Timestamp | undefined): number {
   if (at === undefined) return Infinity;
   return Math.floor(floorMillis(at) - environment.clock.wallMs() - CREATION_ALLOWANCE_MS);

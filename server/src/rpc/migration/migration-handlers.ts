@@ -14,7 +14,7 @@ import { exchangeSession } from "./exchange-session.js";
 import { importSession } from "./import-sessions.js";
 import { revokeImportedSession } from "./revoke-imported-session.js";
 
-/** Makes the handlers of `SessionService` that are about sessions of another store. */
+/** Creates the `SessionService` handlers for migrating sessions from another store. */
 export function createMigrationHandlers(
   environment: SessionEnvironment,
   calls: CallEnvironment,

@@ -14,12 +14,16 @@ import { revokeSession } from "../session/revoke-session.js";
 import type { SessionEnvironment } from "../session/session-environment.js";
 
 /**
- * The time for which a logout waits for an import that has read its session just before. No longer,
- * because anybody with a browser can log out with an id of their invention.
+ * How long the logout of an id that is not yet imported is remembered, to block an import that read
+ * the old session just before the logout. The time is short because anyone can log out with an
+ * invented id.
  */
 const LOGOUT_KEPT_MAX_MS = 3_600_000;
 
-/** Ends the session of an old id. Where there is none yet, its mapping is made void. */
+/**
+ * Revokes the session that was imported under an old id. If the id has not been imported yet,
+ * stores a void mapping so that an import in progress cannot revive the session.
+ */
 export async function revokeImportedSession(
   environment: SessionEnvironment,
   request: RevokeImportedSessionRequest,

@@ -1,8 +1,8 @@
 /**
- * The encoded FileDescriptorSet of `grpc/health/v1/health.proto`, made with `buf build
- * --as-file-descriptor-set --exclude-source-info` from the file that grpc-health-check ships. The
- * descriptor which that package holds itself comes from proto-loader, which misnames the entry of
- * the map in HealthListResponse, and Go clients refuse the whole file for it.
+ * The encoded FileDescriptorSet of `grpc/health/v1/health.proto`, generated with `buf build
+ * --as-file-descriptor-set --exclude-source-info` from the file in grpc-health-check. That
+ * package's own descriptor is not used because it comes from proto-loader, which misnames the map
+ * entry type in HealthListResponse, so Go clients reject the whole file.
  */
 export const HEALTH_DESCRIPTORS = Buffer.from(
   [
