@@ -7,10 +7,9 @@ import { filesUnder } from "./support/files.js";
 import { SnippetPackage, snippetsOf, type Snippet } from "./support/snippets.js";
 
 /*
- * Runs what a newcomer pastes first. Every block under a comment
- * `<!-- test: readme -->`, and the program of the banner, is compiled against the
- * sources and run to its end against a real authority. The address is the only
- * thing that is replaced.
+ * Tests the examples that a new user pastes first: every Markdown code block marked with `<!--
+ * test: readme -->`, and the example in the start-up banner. Each is compiled against the sources
+ * and run to completion against a real authority. Only the address is replaced.
  */
 
 const DOCUMENTED_ADDRESS = "127.0.0.1:7443";
@@ -53,8 +52,8 @@ function packageOf(some: readonly Snippet[]): SnippetPackage {
   );
 }
 
-describe("a program to paste", () => {
-  it("stands in each README that a newcomer meets, and in the banner", () => {
+describe("a runnable example", () => {
+  it("appears in the root, client and server READMEs and in the start-up banner", () => {
     const homes = new Set(snippets.map(({ place }) => place.replace(/:\d+$/, "")));
 
     expect([...homes]).toEqual(
@@ -63,7 +62,7 @@ describe("a program to paste", () => {
     expect(snippets.filter(({ code }) => code.trim() === "")).toEqual([]);
   });
 
-  it("compiles under the strict options", () => {
+  it("compiles with the project's strict TypeScript options", () => {
     const errors = pasted.typeErrors();
 
     const failures = snippets.flatMap(({ place }, index) =>
@@ -73,7 +72,7 @@ describe("a program to paste", () => {
   });
 
   it.for(snippets.map(({ place }, index) => ({ place, index })))(
-    "runs to its end: $place",
+    "runs and exits with 0: $place",
     async ({ index }) => {
       const child = pasted.start(index);
       const { code } = await child.exited;
@@ -83,8 +82,8 @@ describe("a program to paste", () => {
   );
 });
 
-describe("a program that does not work", () => {
-  it("is found out, by the compiler or by its end", async () => {
+describe("a broken example", () => {
+  it("is detected by a compiler error or a non-zero exit code", async () => {
     using broken = packageOf([
       { place: "no such option", code: optionsWith("colour: 1") },
       { place: "throws", code: 'throw new Error("as it stands");' },
@@ -113,8 +112,8 @@ describe("a program that does not work", () => {
   }
 });
 
-describe("a document's blocks", () => {
-  it("run where they are marked, a blank line between or not, and nowhere else", () => {
+describe("the code blocks of a Markdown document", () => {
+  it("are extracted only if they follow the test marker, with or without a blank line between", () => {
     const text = [
       ...["# Title", "", "```ts", "shown only", "```", ""],
       ...["<!-- test: readme -->", "", "```ts", "first();", "```", ""],

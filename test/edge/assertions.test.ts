@@ -37,13 +37,13 @@ function expiryOf(assertion: string): number {
   return Math.round((decodeJwt(assertion).exp ?? NaN) * 1_000);
 }
 
-describe("an assertion (S-63)", () => {
+describe("a signed assertion from the edge (S-63)", () => {
   it.for([
     { entry: "fresh", ageMs: 0, clockToleranceMs: 0 },
     { entry: "old", ageMs: 20_000, clockToleranceMs: 0 },
     { entry: "old", ageMs: 20_000, clockToleranceMs: 1_000 },
   ])(
-    "of a revoked session is refused after L and the tolerance: $entry entry, $clockToleranceMs ms",
+    "is rejected for a revoked session after the staleness bound plus the clock tolerance: $entry cache entry, $clockToleranceMs ms",
     async ({ ageMs, clockToleranceMs }) => {
       const world = await startWorld();
       const token = await world.logIn();
@@ -66,7 +66,7 @@ describe("an assertion (S-63)", () => {
   );
 
   it.for([{ cache_entries_max: 100 }, { cache_entries_max: 0 }])(
-    "does not outlive its session: %j",
+    "expires no later than its session, with the edge setting %j",
     async (keys) => {
       const world = await startWorld(keys);
       const { token, session } = await world.sessions.create({
@@ -80,7 +80,7 @@ describe("an assertion (S-63)", () => {
     },
   );
 
-  it("is not made of an answer that may not be kept", async () => {
+  it("is not issued if the validation result may not be cached", async () => {
     const { ask, logIn, authority, clock, complaints } = await startWorld();
     const token = await logIn();
     expect(await verdict(ask("orders", token))).toBe("200 ada");
@@ -95,7 +95,7 @@ describe("an assertion (S-63)", () => {
       "--stop-caching",
     ]);
 
-    // The authority may grant one more lease before it has heard of the incident.
+    // The authority may grant one more lease before it learns that incident mode is on.
     await eventually(async () => {
       clock.shiftMs += BOUND_MS;
       return (await verdict(ask("orders", token))) === "503 unavailable";
@@ -104,7 +104,7 @@ describe("an assertion (S-63)", () => {
     expect(await verdict(ask("user", token))).toBe("200 ada");
   });
 
-  it("is made anew for another rule, and rather than from the very end of a lease", async () => {
+  it("is issued per rule, and is reissued with a later expiry if the lease is about to end", async () => {
     const world = await startWorld({
       rules: { orders: { audience: "orders" }, mail: { audience: "mail" } },
     });
@@ -117,7 +117,7 @@ describe("an assertion (S-63)", () => {
     expect(expiryOf(await mint(world, token))).toBeGreaterThan(endMs + 1_000);
   });
 
-  it("is signed once for a lease, and anew for the next", async () => {
+  it("is signed once per lease and reused, then signed again for the next lease", async () => {
     const { session } = await (await startWorld()).sessions.create({ subject: "ada" });
     const signer = new Signer(ISSUER, [generateKeyPairSync("ed25519").privateKey]);
     const statement = {
@@ -134,7 +134,7 @@ describe("an assertion (S-63)", () => {
     expect((await Promise.all(signed)).map(expiryOf)).toEqual([3_000, 3_000, 4_000, 2_000]);
   });
 
-  it("fails no call while its key is rotated under load, after which the old key is refused", async () => {
+  it("stays verifiable while the signing key is rotated under load, until its key is removed", async () => {
     const world = await startWorld();
     const token = await world.logIn();
     const verify = verifierOf(world, { keysMaxAgeMs: 100 });
@@ -151,7 +151,7 @@ describe("an assertion (S-63)", () => {
 
     for (const files of [["a.pem", "b.pem"], ["b.pem", "a.pem"], ["b.pem"]]) {
       world.configure({ assertions: { issuer: ISSUER, key_files: files } });
-      // The library ages its keys by the system's clock.
+      // The JWT library expires its cached keys by the system clock, so real time has to pass.
       const [sinceMs, calls] = [Date.now(), seen.calls];
       await eventually(() => seen.calls > calls + 200 && Date.now() > sinceMs + 500);
     }
@@ -163,8 +163,8 @@ describe("an assertion (S-63)", () => {
   });
 });
 
-describe("the verifier (S-63)", () => {
-  it("refuses alg none, HMAC, another audience, issuer, type or key, and no expiry", async () => {
+describe("the assertion verifier (S-63)", () => {
+  it("rejects a JWT with alg none, an HMAC signature, no expiry, or the wrong audience, issuer, type or key", async () => {
     const world = await startWorld();
     const genuine = await mint(world, await world.logIn());
     const own = createPrivateKey(readFileSync(join(world.folder, "a.pem")));
@@ -200,7 +200,7 @@ describe("the verifier (S-63)", () => {
     expect(await (await fetch(`${world.url}/.well-known/jwks.json`)).text()).not.toContain('"d"');
   });
 
-  it("counts milliseconds, and cannot tell without keys or with a clock that is behind", async () => {
+  it("checks expiry to the millisecond, and returns unavailable if it has no keys or its clock is behind", async () => {
     const world = await startWorld();
     const assertion = await mint(world, await world.logIn());
     const endMs = expiryOf(assertion);
@@ -218,7 +218,7 @@ describe("the verifier (S-63)", () => {
     expect(await verifierOf(world)(assertion)).toEqual({ kind: "unavailable", reason: "keys" });
   });
 
-  it("asks once a second for keys that cannot be had, whatever strangers send", async () => {
+  it("fetches an unavailable key set at most once per second, however many assertions arrive", async () => {
     let [fetches, nowMs] = [0, 0];
     const down = createServer((_, response) => {
       fetches += 1;

@@ -8,7 +8,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { runOperator } from "../support/operator.js";
 import { ISSUER, startWorld, verdict } from "./world.js";
 
-describe("the file of an edge", () => {
+describe("the edge's configuration file", () => {
   it.for<[object, string]>([
     [{ rules: { a: { minaal: 2 } } }, "unknown key rules.a.minaal"],
     [{ rules: { a: { min_aal: null } } }, "rules.a.min_aal is null"],
@@ -29,7 +29,7 @@ describe("the file of an edge", () => {
     await expect(startWorld(keys)).rejects.toThrow(told);
   });
 
-  it("is followed into a key that is replaced in place, or that comes late", async () => {
+  it("picks up a signing key file that is replaced in place or created later", async () => {
     const { url, folder, edge, configure } = await startWorld();
     async function published(): Promise<string> {
       return await (await fetch(`${url}/.well-known/jwks.json`)).text();
@@ -41,7 +41,8 @@ describe("the file of an edge", () => {
     edge.reload();
     expect(await published()).not.toBe(first);
 
-    // The first may still be noticed by the change of the text.
+    // The key is replaced twice, because the first reload could still be caused by the earlier
+    // change to the configuration file.
     for (const name of ["a.pem", "b.pem"]) {
       const before = await published();
       copyFileSync(join(folder, name), join(folder, "late.pem"));
@@ -49,7 +50,7 @@ describe("the file of an edge", () => {
     }
   });
 
-  it("is followed, and changes nothing where it cannot be used", async () => {
+  it("is reloaded when it changes, but a change that needs a restart is logged and not applied", async () => {
     const { ask, logIn, configure, complaints } = await startWorld();
     const token = await logIn();
 
@@ -62,13 +63,13 @@ describe("the file of an edge", () => {
 });
 
 describe("an edge", () => {
-  it("serves no other machine unless it is told to (S-62)", async () => {
+  it("refuses to listen on a non-loopback address without --dangerous-plaintext (S-62)", async () => {
     const listen = { metrics: { host: "0.0.0.0", port: 0 } };
 
     await expect(startWorld({}, { listen })).rejects.toThrow("--dangerous-plaintext");
   });
 
-  it("checks a file without an authority, and beside an edge that has its address", async () => {
+  it("checks a configuration file with --check, even if the authority is unreachable and the port is in use", async () => {
     const { edge } = await startWorld();
     const check = [
       "--target",
@@ -86,7 +87,7 @@ describe("an edge", () => {
     expect(await runOperator([...check, "server/edge/envoy.yaml"])).toMatchObject({ code: 2 });
   });
 
-  it("starts with the shipped file and no authority, outlives SIGHUP and ends at SIGTERM", async () => {
+  it("starts with the shipped configuration and no authority, survives SIGHUP and exits with 0 on SIGTERM", async () => {
     const args = [
       "edge",
       "server/edge/edge.yaml",

@@ -112,11 +112,11 @@ describe("forward-auth", () => {
     });
   });
 
-  it("keeps public routes open to a browser whose session is long gone", async () => {
+  it("keeps public routes accessible to a browser whose cookie names an unknown session", async () => {
     const { ask } = await startWorld();
     let token = await (await startWorld()).logIn();
 
-    // More than the authority's limit of misses for one session.
+    // This loop makes more requests than the authority's misses_per_session_max allows.
     for (let asked = 0; asked < 8; asked += 1) {
       const { status, headers } = await ask("public", token);
       expect(status).toBe(200);

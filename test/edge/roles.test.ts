@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { BOUND_MS, startWorld, verdict } from "./world.js";
 
-it("logs the role that an edge lacks for a logout", async () => {
+it("responds with 503 to a logout and logs a hint if the edge lacks the revoker role", async () => {
   const serviceKey = newServiceKey();
   const file = new ConfigurationOnDisk(
     callersSection([{ name: "edge", roles: ["validator"], tenants: "*", key: serviceKey }]),

@@ -19,7 +19,7 @@ export interface Deployment extends AsyncDisposable {
   readonly issuer: SessionClient;
   /** A token that was rotated at the start. Presenting it more than 30 s later counts as reuse. */
   readonly retired: Token;
-  /** The addresses of the metrics, by job. */
+  /** The address of each metrics endpoint, by Prometheus job name. */
   readonly jobs: Readonly<Record<string, string>>;
   /** True if every service has a valid lease and cached sessions. */
   readonly isWarm: () => boolean;
@@ -95,7 +95,8 @@ export async function startDeployment(): Promise<Deployment> {
 }
 
 /**
- * Each round validates all users, and logs one in and one out. One service accepts stale results.
+ * Generates load until aborted. Each round validates every user's token, logs one user in and logs
+ * the oldest out. The first validator accepts stale results during an outage.
  */
 async function serveUsers(
   issuer: SessionClient,

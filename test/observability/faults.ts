@@ -61,7 +61,8 @@ export function listFaults(): readonly Fault[] {
           },
           { intervalMs: 500 },
         );
-        // This Redis has no replica.
+        // This Redis has no replica, so the revocation cannot reach "replicated", which triggers
+        // the PropagationShort alert.
         await eventually(() => issuer.revokeSubject("ada", { propagation: "replicated" }));
       },
       alerts: ["TokenReuse", "PropagationShort", "CertificateExpiring"],

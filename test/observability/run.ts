@@ -26,7 +26,7 @@ interface Rule {
   readonly expr: string;
 }
 
-/** A Prometheus, and the instant at which the run began, in seconds since 1970. */
+/** The Prometheus server of a test run, and the run's start time in Unix seconds. */
 interface Run {
   readonly prometheus: Prometheus;
   readonly start: number;

@@ -7,7 +7,10 @@ import { readManifest } from "../../scripts/release/manifests.js";
 import { RuntimeMissing } from "./cell.js";
 import { documentedLines } from "./documents.js";
 
-/** The runtimes: the npm package of each, and the folder of its binary there. */
+/**
+ * For each JavaScript runtime, its npm package and the folder in that package that holds its
+ * binary.
+ */
 const RUNTIMES = {
   "Node 20": [`node-linux-${process.arch}@20.19.0`, "bin"],
   "Node 22": [`node-linux-${process.arch}@22.12.0`, "bin"],
@@ -17,10 +20,10 @@ const RUNTIMES = {
   Bun: ["@oven/bun-linux-x64@1.5.0", "bin"],
 } as const;
 
-/** A shell line for installs from git, which are built by the `prepare` script. */
+/** A shell command that enables npm scripts, because an install from git is built by `prepare`. */
 export const ALLOW_SCRIPTS = "export npm_config_ignore_scripts=false";
 
-/** Runs shell lines in a folder, with `bins` first on the PATH. Returns their standard output. */
+/** Runs a shell script in `cwd`, with `bins` first on the PATH, and returns its standard output. */
 export async function shell(
   lines: string,
   cwd: string,
@@ -30,24 +33,26 @@ export async function shell(
   return await run(["env", `PATH=${path}`, "sh", "-ec", lines], cwd);
 }
 
-/** Projects and tools in a folder outside the repository. Each is installed at its first use. */
+/** Installs test projects and tools in a folder outside the repository, each on first use. */
 export class Sandbox {
   readonly #folder: string;
   readonly #installTool: string;
   readonly #made = new Map<string, Promise<string>>();
 
-  /** @param toolRegistry The registry for tools and runtimes, which the root lock file lacks. */
+  /**
+   * @param toolRegistry The npm registry for tools and runtimes that are not in the root lock file.
+   */
   constructor(folder: string, toolRegistry: string) {
     this.#folder = folder;
     this.#installTool = `npm install --prefix . --registry '${toolRegistry}'`;
   }
 
-  /** The folder where the manual's lines look for the tarballs. */
+  /** The folder in which the manual's install commands expect the package tarballs. */
   get tarballs(): string {
     return join(this.#folder, "coatcheck/release");
   }
 
-  /** An empty folder in which `lines` have run. */
+  /** Runs shell commands in a new folder and returns its path. The same commands run only once. */
   async project(...lines: readonly string[]): Promise<string> {
     const script = lines.join("\n");
     return await this.#once(script, async () => {
@@ -57,7 +62,10 @@ export class Sandbox {
     });
   }
 
-  /** A project with the three packages, and every peer in the version that we develop with. */
+  /**
+   * Returns a project with the three Coatcheck packages installed, and with the SDK's peer
+   * dependencies at the versions that this repository uses.
+   */
   async service(): Promise<string> {
     return await this.project(
       documentedLines("install the SDK"),
@@ -66,13 +74,16 @@ export class Sandbox {
     );
   }
 
-  /** The same as `service`, installed from git. */
+  /** Returns the same project as `service`, but installs Coatcheck from git. */
   async serviceFromGit(): Promise<string> {
     const install = await this.withGitUrl("install from git");
     return await this.project(`(${ALLOW_SCRIPTS}\n${install})`, installPeers());
   }
 
-  /** The manual's lines, with the URL of a repository that has the working tree as its one commit. */
+  /**
+   * Returns the named install commands from the manual, pointed at a temporary git repository whose
+   * only commit is the current working tree.
+   */
   async withGitUrl(name: string): Promise<string> {
     const repository = await this.project(
       "git init --quiet",
@@ -82,7 +93,7 @@ export class Sandbox {
     return documentedLines(name).replace("/path/to/coatcheck", repository);
   }
 
-  /** A new folder with `files` inside a project, by default the service. */
+  /** Writes `files` to a new folder inside `project` (default: `service`) and returns its path. */
   async folderWith(files: Readonly<Record<string, string>>, project?: string): Promise<string> {
     const cells = join(project ?? (await this.service()), "cells");
     mkdirSync(cells, { recursive: true });
@@ -91,7 +102,7 @@ export class Sandbox {
     return folder;
   }
 
-  /** Installs packages apart from all projects, and returns the folder of their commands. */
+  /** Installs npm packages in a separate project, and returns the folder of their executables. */
   async tool(packages: string): Promise<string> {
     return join(await this.project(`${this.#installTool} ${packages}`), "node_modules/.bin");
   }
@@ -111,7 +122,10 @@ export class Sandbox {
     }
   }
 
-  /** The address of the installed `coatcheck serve`, which ends with this process. */
+  /**
+   * Starts the installed `coatcheck serve`, once per Redis URL, and returns its address. The server
+   * exits with this process.
+   */
   async authority(redisUrl?: string): Promise<string> {
     return await this.#once(`authority ${String(redisUrl)}`, async () => {
       const project = await this.service();

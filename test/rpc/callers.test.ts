@@ -65,7 +65,7 @@ function apiOf(address: string, { key }: { readonly key?: string } = {}): Sessio
   return api;
 }
 
-describe("a service of one tenant", () => {
+describe("a caller restricted to one tenant", () => {
   let acme: SessionApi;
   let globex: SessionApi;
 
@@ -75,7 +75,7 @@ describe("a service of one tenant", () => {
     globex = apiOf(address, GLOBEX);
   });
 
-  it("is told NOT_FOUND of another tenant's token, and of its own with the wrong audience", async () => {
+  it("gets NOT_FOUND for another tenant's token, and for its own token with the wrong audience", async () => {
     const own = await acme.create({ clientId: "web" });
     const foreign = await globex.create({ tenantId: "globex" });
 
@@ -87,7 +87,7 @@ describe("a service of one tenant", () => {
     expect((await acme.validate(own.token, { audienceClientIds: ["web"] })).outcome).toBe(VALID);
   });
 
-  it("cannot tell another tenant's session from one that never was (S-28)", async () => {
+  it("cannot distinguish another tenant's session from a nonexistent one (S-28)", async () => {
     const { session, token } = await globex.create({ tenantId: "globex" });
     const there = session?.sessionId ?? "";
     const nowhere = mintSessionId(Number.parseInt(there.slice(0, 2), 16));
@@ -110,7 +110,7 @@ describe("a service of one tenant", () => {
     );
   });
 
-  it("cannot rotate, bind or end another tenant's session with a token that it found", async () => {
+  it("cannot rotate, log in or revoke another tenant's session, even with its token", async () => {
     const bound = await globex.create({ tenantId: "globex" });
     const anonymous = await globex.create({ tenantId: "globex", subject: "" });
     const rotations = [
@@ -141,7 +141,7 @@ describe("a service of one tenant", () => {
   });
 });
 
-describe("a request id of another tenant", () => {
+describe("a request id that another tenant has used", () => {
   let acme: SessionApi;
   let globex: SessionApi;
   const cause = { reason: RevocationReason.ADMIN };
@@ -152,7 +152,7 @@ describe("a request id of another tenant", () => {
     globex = apiOf(address, GLOBEX);
   });
 
-  it("creates a session of one's own, and says nothing of the other's (S-28)", async () => {
+  it("is treated as a new request, and does not return the other tenant's result (S-28)", async () => {
     const request = { requestId: "shared", retrySecret: Buffer.alloc(32, 7) };
     const foreign = await globex.create({ ...request, tenantId: "globex" });
 
@@ -166,7 +166,7 @@ describe("a request id of another tenant", () => {
     expect(revoked.revokedCountEstimate).toBe(1n);
   });
 
-  it("repeats nothing by session or token, before the session ends and after (S-28)", async () => {
+  it("does not replay the other tenant's update, rotation or revocation, before or after the session ends (S-28)", async () => {
     const first = await globex.create({ tenantId: "globex" });
     const anonymous = await globex.create({ tenantId: "globex", subject: "" });
     const sessionId = first.session?.sessionId ?? "";
@@ -190,7 +190,8 @@ describe("a request id of another tenant", () => {
           RotateSessionResponse.create({ outcome: ValidationOutcome.NOT_FOUND }),
         );
       }
-      // With what the other tenant sent, and with something else: neither "again" nor "reused".
+      // Try the reason that the other tenant sent, and a different one. The call must be treated
+      // neither as a retry nor as a reused request id.
       for (const reason of [RevocationReason.ADMIN, RevocationReason.ACCOUNT_DISABLED]) {
         expect(await acme.revokeFromHead({ reason, target, requestId: "revoke" })).toMatchObject({
           found: false,
@@ -210,7 +211,7 @@ describe("a request id of another tenant", () => {
     expect((await globex.revoke({ ...cause, target, requestId: "revoke" })).found).toBe(true);
   });
 
-  it("is in the audit of its own tenant alone (S-45)", async () => {
+  it("does not expose the other tenant's audit entries (S-45)", async () => {
     const { session } = await globex.create({ tenantId: "globex" });
     const sessionId = session?.sessionId ?? "";
     async function entries(api: SessionApi, tenantId: string): Promise<number> {
@@ -224,12 +225,12 @@ describe("a request id of another tenant", () => {
   });
 });
 
-describe("a watcher of one tenant", () => {
-  it("gets none of another tenant's 10,000 events and is fresh all the while", async () => {
+describe("a watcher restricted to one tenant", () => {
+  it("receives none of another tenant's 10,000 events, and keeps a valid lease throughout", async () => {
     let store: MemoryStore | undefined;
     const authority = await createAuthority({
       configurationPath: configuration.path,
-      // A busy machine may let a lease of 3 s lapse before its Sync is answered.
+      // On a busy machine, a 3 s lease can expire before the Sync response arrives.
       maxStalenessMs: 10_000,
       createStore: (options) => (store = createMemoryStore(options)),
     });
@@ -257,13 +258,14 @@ describe("a watcher of one tenant", () => {
         eventId: `event-${index}`,
       });
       states.add(service.status().state);
-      // Three Syncs are a lease: five outlast every lease that was there when this began.
+      // A lease lasts three Sync intervals. Waiting for five Syncs in total ensures that the lease
+      // held at the start has expired and been renewed.
       const { syncs } = service.status().counters;
       if (index % 2_000 === 0) {
         await eventually(() => service.status().counters.syncs > syncs);
       }
     }
-    // Its own event comes through, after all of theirs.
+    // An event of the watcher's own tenant must still arrive after the other tenant's events.
     const own = apiOf(authority.address, ACME);
     await own.revokeSubject({ reason: RevocationReason.ADMIN });
     await eventually(() => {
@@ -277,7 +279,7 @@ describe("a watcher of one tenant", () => {
     expect((await service.validate(token)).kind).toBe("invalid");
   });
 
-  it("gets its own tenants' events where it names none", async () => {
+  it("receives only its own tenant's events from a Sync that names no tenant", async () => {
     const { address } = await start();
     const acme = apiOf(address, ACME);
     const globex = apiOf(address, GLOBEX);
@@ -293,7 +295,7 @@ describe("a watcher of one tenant", () => {
   });
 });
 
-describe("the configuration of a process", () => {
+describe("the configuration file of a running authority", () => {
   async function startProcess(): Promise<{ child: Child; address: string }> {
     const address = `127.0.0.1:${await freePort()}`;
     const child = startChild("server/src/main.ts", {
@@ -308,7 +310,7 @@ describe("the configuration of a process", () => {
     return child.stderr.split("\n").filter((line) => line.includes(message));
   }
 
-  it("is as it was after a broken file and SIGHUP, which one line says", async () => {
+  it("is not applied on SIGHUP if it is invalid, and one log line explains why", async () => {
     const { child, address } = await startProcess();
     const acme = apiOf(address, ACME);
     const { token } = await acme.create();
@@ -325,7 +327,7 @@ describe("the configuration of a process", () => {
     );
   });
 
-  it("changes as a whole on SIGHUP: callers and policies", async () => {
+  it("is reloaded on SIGHUP, with both its callers and its policies", async () => {
     const { child, address } = await startProcess();
     const successor: TestCaller = { ...ACME, name: "successor", key: newServiceKey() };
 
@@ -344,7 +346,7 @@ describe("the configuration of a process", () => {
     expect(lifeS).toBe(60);
   });
 
-  it("changes by itself when the file does, and not back to serving everybody", async () => {
+  it("is reloaded automatically when it changes, unless the change removes the callers section", async () => {
     const { child, address } = await startProcess();
 
     configuration.write(callersSection([ACME]));
@@ -359,7 +361,7 @@ describe("the configuration of a process", () => {
     expect(await failure(apiOf(address).create())).toMatchObject({ reason: "CALLER_UNKNOWN" });
   });
 
-  it("with a mistake ends the start with one sentence and code 2", async () => {
+  it("stops start-up with a one-line error and exit code 2 if it has an unknown key", async () => {
     configuration.write("limit: {}");
     const child = startChild("server/src/main.ts", {
       env: { COATCHECK_CONFIG: configuration.path },
@@ -380,7 +382,7 @@ describe("the configuration of a process", () => {
     });
     closing.push(() => open.kill().then(() => undefined));
     await open.waitForLine(/coatcheck serve/);
-    // This warning is logged immediately before the one about callers would be.
+    // The memory-store warning is logged immediately before a warning about callers would be.
     await eventually(() => child.stderr.includes("sessions are stored in memory"));
 
     expect(child.stdout + child.stderr).not.toContain("full access");

@@ -53,7 +53,7 @@ afterAll(() => {
   for (const made of [ca, otherCa, configuration]) made.remove();
 });
 
-/** Makes the credentials of a client; without `own` it brings no certificate. */
+/** Creates TLS credentials that trust a CA. Without `own`, they have no client certificate. */
 function trusting(trusted: TestCa, own?: Certificate): ChannelCredentials {
   return credentials.createSsl(trusted.cert, own?.key ?? null, own?.cert ?? null);
 }
@@ -66,7 +66,7 @@ function callAs(address: string, security: ChannelCredentials): SessionApi {
   return api;
 }
 
-/** Copies of certificates that a test may replace. */
+/** Copies of the server's TLS files, which a test may overwrite. */
 class Files {
   readonly certPath: string;
   readonly keyPath: string;
@@ -108,9 +108,9 @@ describe("a client certificate", () => {
   let running: Running;
 
   const zoo: [string, () => ChannelCredentials, object][] = [
-    ["that is not there", () => trusting(ca), { code: "UNAVAILABLE" }],
+    ["that is missing", () => trusting(ca), { code: "UNAVAILABLE" }],
     [
-      "that signs itself",
+      "that is self-signed",
       () => trusting(ca, ca.selfSigned({ names: `URI:${LOGIN}` })),
       { code: "UNAVAILABLE" },
     ],
@@ -120,17 +120,17 @@ describe("a client certificate", () => {
       { code: "UNAVAILABLE" },
     ],
     [
-      "of another authority",
+      "from an untrusted CA",
       () => trusting(ca, otherCa.issue({ names: `URI:${LOGIN}` })),
       { code: "UNAVAILABLE" },
     ],
     [
-      "with a name that nobody has",
+      "with a name that belongs to no caller",
       () => trusting(ca, ca.issue({ names: "URI:spiffe://example.org/intruder" })),
       { code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" },
     ],
     [
-      "with a known name of another kind",
+      "with a caller's DNS name as an email address",
       () => trusting(ca, ca.issue({ names: "DNS:localhost,email:edge.example" })),
       { code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" },
     ],
@@ -141,40 +141,46 @@ describe("a client certificate", () => {
     ],
   ];
 
-  it.each(zoo)("%s gets no data (S-26)", async (_, security, refusal) => {
-    running = await startMutual("zoo");
-    const api = callAs(running.authority.address, security());
-    const watch = new TestWatch(
-      api.revocations.watchRevocations(WatchRevocationsRequest.fromPartial({})),
-    );
+  it.each(zoo)(
+    "%s is rejected for Watch, Sync and CreateSession (S-26)",
+    async (_, security, refusal) => {
+      running = await startMutual("zoo");
+      const api = callAs(running.authority.address, security());
+      const watch = new TestWatch(
+        api.revocations.watchRevocations(WatchRevocationsRequest.fromPartial({})),
+      );
 
-    await watch.ended;
+      await watch.ended;
 
-    expect(watch.refusal).toMatchObject(refusal);
-    expect(watch.messages).toEqual([]);
-    expect(await failure(api.sync())).toMatchObject(refusal);
-    expect(await failure(api.create())).toMatchObject(refusal);
-    expect(running.authority.stats().sessionsCreated).toBe(0);
-  });
+      expect(watch.refusal).toMatchObject(refusal);
+      expect(watch.messages).toEqual([]);
+      expect(await failure(api.sync())).toMatchObject(refusal);
+      expect(await failure(api.create())).toMatchObject(refusal);
+      expect(running.authority.stats().sessionsCreated).toBe(0);
+    },
+  );
 
   const strangers: [string, () => string][] = [
-    ["a name in another case", () => "URI:spiffe://example.org/Login"],
-    ["a name with more after it", () => `URI:${LOGIN}/`],
-    ["a pattern that would match", () => "DNS:*.example,DNS:edge.example.evil.example"],
+    ["a caller's URI in different letter case", () => "URI:spiffe://example.org/Login"],
+    ["a caller's URI plus a trailing slash", () => `URI:${LOGIN}/`],
+    [
+      "a wildcard or an extension of a caller's DNS name",
+      () => "DNS:*.example,DNS:edge.example.evil.example",
+    ],
     [
       "a separator in a name (CVE-2021-44532)",
       () => rawNames([["URI", `spiffe://evil.example/x, URI:${LOGIN}`]]),
     ],
     ["a quote in a name", () => rawNames([["DNS", 'x", DNS:edge.example, URI:"']])],
     ["a NUL in a name", () => rawNames([["DNS", "edge.example\0.evil.example"]])],
-    ["a line end in a name", () => rawNames([["DNS", "edge.example\n"]])],
+    ["a newline in a name", () => rawNames([["DNS", "edge.example\n"]])],
     [
-      "a name that is none beside a known one of another caller's",
+      "the raw-encoded names of two different callers",
       () => rawNames([["DNS", "edge.example"], ["URI", LOGIN]]), // prettier-ignore
     ],
   ];
 
-  it.each(strangers)("with %s is nobody's", async (_, names) => {
+  it.each(strangers)("with %s is rejected as CALLER_UNKNOWN", async (_, names) => {
     running = await startMutual("stranger");
     const api = callAs(running.authority.address, trusting(ca, ca.issue({ names: names() })));
 
@@ -182,7 +188,7 @@ describe("a client certificate", () => {
     expect(await failure(api.sync())).toMatchObject({ reason: "CALLER_UNKNOWN" });
   });
 
-  it("decides where a service key comes with it, unless it names nobody", async () => {
+  it("takes precedence over a service key, unless it matches no caller", async () => {
     running = await startMutual("decides");
     const serviceKey = String(CALLERS[2]?.key);
     const [login, nobody] = [right, ca.issue({ names: "DNS:sidecar.example" })].map((own) => {
@@ -203,7 +209,7 @@ describe("a client certificate", () => {
     expect((await nobody?.stats())?.sessionsCreated).toBe(1n);
   });
 
-  it("with a caller's name twice, or beside a stranger's, is the caller's", async () => {
+  it("identifies a caller even if it lists the caller's name twice or also lists an unknown name", async () => {
     running = await startMutual("twice");
 
     for (const names of ["DNS:edge.example,DNS:EDGE.example", `DNS:*.example,URI:${LOGIN}`]) {
@@ -212,7 +218,7 @@ describe("a client certificate", () => {
     }
   });
 
-  it("with a caller's URI or host name gets what the caller may", async () => {
+  it("with a caller's URI or DNS name gets exactly that caller's permissions", async () => {
     running = await startMutual("right");
     const login = callAs(running.authority.address, trusting(ca, right));
     const edge = callAs(
@@ -228,8 +234,8 @@ describe("a client certificate", () => {
   });
 });
 
-describe("the transport", () => {
-  it("refuses plaintext where there are certificates, and a stranger's server certificate", async () => {
+describe("the authority's TLS listener", () => {
+  it("cannot be called in plaintext, or by a client that does not trust the server's CA", async () => {
     const { authority } = await startMutual("plaintext");
 
     const plaintext = callAs(authority.address, credentials.createInsecure());
@@ -239,7 +245,7 @@ describe("the transport", () => {
     expect(await failure(suspicious.create())).toMatchObject({ code: "UNAVAILABLE" });
   });
 
-  it("asks for no client certificate where no authority for them is given", async () => {
+  it("requires no client certificate if no client CA is configured", async () => {
     const files = new Files("one-way");
     const authority = await createAuthority({
       tls: { certPath: files.certPath, keyPath: files.keyPath },
@@ -249,9 +255,9 @@ describe("the transport", () => {
     expect((await callAs(authority.address, trusting(ca)).create()).token).not.toBe("");
   });
 
-  it("refuses TLS 1.1, whatever the process was told (S-25)", async () => {
+  it("rejects TLS 1.0 and 1.1, even if NODE_OPTIONS enables them (S-25)", async () => {
     const child = await startProcess({
-      // OpenSSL itself refuses the old versions unless it is told to accept their signatures.
+      // OpenSSL itself rejects old TLS versions unless its security level is lowered to 0.
       NODE_OPTIONS: "--tls-min-v1.0 --tls-cipher-list=DEFAULT:@SECLEVEL=0",
     });
 
@@ -261,7 +267,7 @@ describe("the transport", () => {
     expect(spoken).toEqual(["refused", "refused", "TLSv1.2", "TLSv1.3"]);
   });
 
-  it("asks no caller for health, which the container's own check gets with its certificate", async () => {
+  it("serves the container's health check, although its certificate matches no caller", async () => {
     const { clientCaPath, certPath, keyPath } = new Files("health");
     const env = {
       COATCHECK_CONFIG: configuration.path,
@@ -306,8 +312,8 @@ describe("the transport", () => {
   );
 });
 
-describe("certificates that are replaced", () => {
-  it("end what a session of the old ones could be resumed with", async () => {
+describe("replaced certificate files", () => {
+  it("prevent the resumption of a TLS session that was established under the old client CA", async () => {
     const { authority, files } = await startMutual("resumed");
     const first = await resume(authority.port, undefined);
     const again = await resume(authority.port, first.ticket);
@@ -319,7 +325,7 @@ describe("certificates that are replaced", () => {
     expect((await resume(authority.port, first.ticket)).outcome).toBe("refused");
   });
 
-  it("fail no call under load, and the old leaf is refused once its authority has gone (S-29)", async () => {
+  it("cause no failed call under load, and an old client certificate is rejected once its CA is removed (S-29)", async () => {
     const { authority, files } = await startMutual("rotated");
     const both = Buffer.concat([ca.cert, otherCa.cert]);
     const successor = otherCa.issue({ names: `URI:${LOGIN}` });
@@ -333,7 +339,7 @@ describe("certificates that are replaced", () => {
     const { token } = await callAs(authority.address, trustBoth(right)).create();
     const load = Array.from({ length: 8 }, async () => {
       while (isLoaded) {
-        // A connection of its own for every few calls, so that handshakes are under load too.
+        // Open a new connection every five calls, so that the load includes TLS handshakes.
         const api = new SessionApi(authority.address, { security: trustBoth(own) });
         for (let call = 0; call < 5; call += 1) {
           calls += 1;
@@ -367,7 +373,7 @@ describe("certificates that are replaced", () => {
     expect(await failure(old.validate(token))).toMatchObject({ code: "UNAVAILABLE" });
   });
 
-  it("are found without being told of", async () => {
+  it("are loaded automatically, without an explicit reload", async () => {
     const { authority, files } = await startMutual("found");
     const successor = otherCa.issue({ names: SERVER_NAMES });
 
@@ -400,7 +406,7 @@ describe("certificates that are replaced", () => {
         writeFileSync(files.clientCaPath, "nothing");
       },
       () => {
-        // A bundle in the making: Node would take the first authority and forget the second.
+        // A half-written CA bundle. Node would load the first CA and silently ignore the second.
         const half = otherCa.cert.subarray(0, otherCa.cert.length / 2);
         writeFileSync(files.clientCaPath, Buffer.concat([ca.cert, half]));
       },
@@ -454,7 +460,7 @@ async function startProcess(env: Record<string, string>): Promise<{ child: Child
   return { child, port };
 }
 
-/** The protocol that a handshake in one version ends with. */
+/** Tries a handshake with one TLS version, and returns the negotiated version or "refused". */
 async function handshake(
   port: number,
   version: NonNullable<ConnectionOptions["minVersion"]>,
@@ -479,7 +485,7 @@ async function handshake(
   });
 }
 
-/** Finds who signed the certificate that the authority presents now. */
+/** Returns the issuer's common name of the certificate that the server currently presents. */
 async function servedBy(port: number): Promise<string> {
   const socket = connect({
     host: "127.0.0.1",
@@ -505,7 +511,9 @@ interface Resumption {
   readonly ticket: Buffer | undefined;
 }
 
-/** Connects as the right caller, with what an earlier connection was given to resume it. */
+/**
+ * Connects with a valid client certificate, and tries to resume the TLS `session` if one is given.
+ */
 async function resume(port: number, session: Buffer | undefined): Promise<Resumption> {
   const socket = connect({
     host: "127.0.0.1",

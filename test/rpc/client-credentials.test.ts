@@ -15,7 +15,7 @@ import {
 import { TestCa } from "../../fixtures/certificates.js";
 import { createService, say } from "../../fixtures/services.js";
 
-// Shows the SDK saying who it is: by a service key (S-49) or a certificate (S-26).
+// Tests how the SDK authenticates: with a service key (S-49) or a client certificate (S-26).
 
 const service: TestCaller = {
   name: "service",
@@ -47,7 +47,7 @@ function clientWith(serviceKey: string | (() => string)): SessionClient {
   return client;
 }
 
-/** Has the caller known by these keys from now on. */
+/** Reconfigures the authority to accept exactly these service keys for the caller. */
 function accept(...keys: string[]): void {
   const section = callersSection([service]) as { callers: { service_key_hashes: string[] }[] };
   for (const caller of section.callers) caller.service_key_hashes = keys.map(hashOfKey);
@@ -55,8 +55,8 @@ function accept(...keys: string[]): void {
   authority.reload();
 }
 
-describe("a service key of the SDK", () => {
-  it("is exchanged for another while the service runs, and no call fails", async () => {
+describe("the SDK's service key", () => {
+  it("can be rotated while the service runs, without a failed call", async () => {
     const successor = newServiceKey();
     let current = String(service.key);
     const client = clientWith(() => current);
@@ -75,23 +75,26 @@ describe("a service key of the SDK", () => {
 
   it.each([
     ["is unknown", () => newServiceKey()],
-    ["has a line end in it", () => "x\r\nauthorization: Bearer y"],
-    ["comes later", () => Promise.resolve(String(service.key)) as never],
-    ["comes later, and fails", () => Promise.reject(new Error("the vault is sealed")) as never],
+    ["contains a line break", () => "x\r\nauthorization: Bearer y"],
+    ["is returned as a promise", () => Promise.resolve(String(service.key)) as never],
     [
-      "cannot be had",
+      "is returned as a rejected promise",
+      () => Promise.reject(new Error("the vault is sealed")) as never,
+    ],
+    [
+      "comes from a function that throws",
       () => {
         throw new Error("the vault is sealed");
       },
     ],
-  ])("that %s makes every token unavailable, and none invalid", async (_, key) => {
+  ])("that %s makes validation return unavailable, not invalid", async (_, key) => {
     const { token } = await clientWith(String(service.key)).create({ subject: "alice" });
 
     expect(await say(clientWith(key), token.reveal())).toBe("unavailable");
   });
 
   it.each(["", "short", `${"k".repeat(43)}\nk`, "k".repeat(129), `${"k".repeat(42)}é`])(
-    "%j is rejected with its size but not its content",
+    "is rejected if it is %j, with an error that gives its size but not its content",
     (serviceKey) => {
       let message = "";
       try {
@@ -133,32 +136,35 @@ describe("a service key of the SDK", () => {
         throw new Error(key);
       },
     ],
-  ])("whose function %s is named as the cause and never shown", async (_, read) => {
-    const key = String(service.key);
-    const logged: unknown[] = [];
-    function log(...line: unknown[]): void {
-      logged.push(line);
-    }
-    await using client = createService(authority.address, {
-      serviceKey: () => read(key),
-      deadlineMs: 30_000,
-      logger: { info: log, warn: log },
-    });
+  ])(
+    "never appears in errors or logs if the serviceKey function %s, and the error names that function",
+    async (_, read) => {
+      const key = String(service.key);
+      const logged: unknown[] = [];
+      function log(...line: unknown[]): void {
+        logged.push(line);
+      }
+      await using client = createService(authority.address, {
+        serviceKey: () => read(key),
+        deadlineMs: 30_000,
+        logger: { info: log, warn: log },
+      });
 
-    const errors = await Promise.all(
-      [client.create({ subject: "alice" }), client.ready()].map((call) =>
-        call.catch((error: unknown) => error),
-      ),
-    );
+      const errors = await Promise.all(
+        [client.create({ subject: "alice" }), client.ready()].map((call) =>
+          call.catch((error: unknown) => error),
+        ),
+      );
 
-    for (const error of errors) {
-      expect(error).toMatchObject({ reason: "caller-unknown", applied: "no" });
-      expect(String(error)).toContain("the serviceKey function threw or did not return a string");
-    }
-    expect(inspect([errors, logged], { depth: null, showHidden: true })).not.toContain(key);
-  });
+      for (const error of errors) {
+        expect(error).toMatchObject({ reason: "caller-unknown", applied: "no" });
+        expect(String(error)).toContain("the serviceKey function threw or did not return a string");
+      }
+      expect(inspect([errors, logged], { depth: null, showHidden: true })).not.toContain(key);
+    },
+  );
 
-  it("is in nothing that a client shows of itself (S-46)", async () => {
+  it("does not appear in client.status() or in the client's JSON (S-46)", async () => {
     const key = String(service.key);
     const client = clientWith(key);
     await client.create({ subject: "alice" });
@@ -168,8 +174,8 @@ describe("a service key of the SDK", () => {
   });
 });
 
-describe("a certificate of the SDK", () => {
-  it("is refused without its key, before anything is sent", () => {
+describe("the SDK's client certificate", () => {
+  it("makes createSessionClient throw if only the certificate or only the private key is given", () => {
     const ca = new TestCa();
     closing.push(() => {
       ca.remove();

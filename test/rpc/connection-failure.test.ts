@@ -31,9 +31,9 @@ const FAILING =
   "revalidated if no Sync succeeds within the staleness bound";
 
 /*
- * Each way to get an address, a port or a certificate wrong, for real: the SDK says which it
- * is. The sentences that it reads are those of grpc-js, Node and OpenSSL, so that this file is
- * what notices when one of them finds other words.
+ * Provokes real connection failures with wrong addresses, ports and certificates, and checks that
+ * the SDK reports the right cause. The SDK classifies failures by the error messages of grpc-js,
+ * Node and OpenSSL, so these tests also detect when one of them changes its wording.
  */
 
 const closing: (() => void | Promise<void>)[] = [];
@@ -78,13 +78,13 @@ async function started(starting: Promise<Authority>): Promise<string> {
   return authority.address;
 }
 
-/** Starts a server that speaks TLS and not gRPC, and returns its address. */
+/** Starts a TLS server that does not serve gRPC, and returns its address. */
 async function tlsServer({ days = 1, protocol = "h2" }): Promise<string> {
   const { cert, key } = ca.issue({ names: "IP:127.0.0.1", days });
   return await listening(createTlsServer({ cert, key, ALPNProtocols: [protocol] }));
 }
 
-/** Has a server listen that is no authority, and returns its address. */
+/** Starts a server other than an authority on a free port, and returns its address. */
 async function listening(server: Server): Promise<string> {
   const sockets = new Set<Socket>();
   server.on("connection", (socket: Socket) => {
@@ -100,7 +100,7 @@ async function listening(server: Server): Promise<string> {
 
 interface LoggingClient {
   readonly client: SessionClient;
-  /** The log lines about losing and regaining the flow of revocations. */
+  /** The lines that the client logs when it stops or resumes receiving revocations. */
   readonly lines: [message: string, fields: object][];
 }
 
@@ -139,48 +139,38 @@ function plaintext(): ClientCredentials {
   return "plaintext";
 }
 
-/** Mistakes that somebody has to mend. */
+/** Misconfigurations that persist until an operator fixes them. */
 const LASTING: readonly Row[] = [
   [
-    "an authority of an unknown issuer",
+    "a server certificate from a CA outside rootCertificates",
     "certificate-untrusted",
     () => tlsAuthority(),
     () => ({ rootCertificates: otherCa.cert }),
   ],
   [
-    "an issuer that the system does not know",
+    "a server certificate from a CA outside the system's trust store",
     "certificate-untrusted",
     () => tlsAuthority(),
     () => ({}),
   ],
   [
-    "a certificate for another name",
+    "a server certificate for another host name",
     "certificate-name-mismatch",
     () => tlsAuthority({ names: "DNS:elsewhere.example" }),
     trusting,
   ],
+  ["an expired server certificate", "certificate-expired", () => tlsServer({ days: -1 }), trusting],
   [
-    "a certificate that has expired",
-    "certificate-expired",
-    () => tlsServer({ days: -1 }),
-    trusting,
-  ],
-  [
-    "no certificate of its own",
+    "a missing client certificate",
     "client-certificate-required",
     () => tlsAuthority({ isMutual: true }),
     trusting,
   ],
-  ["TLS to plaintext", "not-tls", () => started(createAuthority()), trusting],
-  [
-    "an address that is none",
-    "address-invalid",
-    () => Promise.resolve("ipv4:999.1.1.1:1"),
-    plaintext,
-  ],
+  ["TLS to a plaintext port", "not-tls", () => started(createAuthority()), trusting],
+  ["an invalid address", "address-invalid", () => Promise.resolve("ipv4:999.1.1.1:1"), plaintext],
 ];
 
-/** Troubles that may pass. */
+/** Failures that may be temporary. */
 const PASSING: readonly Row[] = [
   [
     "the wrong port",
@@ -189,65 +179,81 @@ const PASSING: readonly Row[] = [
     plaintext,
   ],
   [
-    "an unknown name",
+    "an unresolvable host name",
     "name-unknown",
     () => Promise.resolve("dns:///nowhere.invalid:7443"),
     plaintext,
   ],
-  ["plaintext to TLS", "connection-closed", () => tlsAuthority(), plaintext],
+  ["plaintext to a TLS port", "connection-closed", () => tlsAuthority(), plaintext],
   [
-    "a certificate that the authority refuses",
+    "a client certificate that the authority rejects",
     "connection-closed",
     () => tlsAuthority({ isMutual: true }),
     () => identified(foreign),
   ],
-  ["a web server", "not-http2", () => listening(createHttpServer()), plaintext],
-  ["a web server with TLS", "tls-refused", () => tlsServer({ protocol: "http/1.1" }), trusting],
-  ["a peer that says nothing", "connect-timeout", () => listening(createServer()), plaintext],
+  ["an HTTP/1.1 server", "not-http2", () => listening(createHttpServer()), plaintext],
+  [
+    "an HTTP/1.1 server with TLS",
+    "tls-refused",
+    () => tlsServer({ protocol: "http/1.1" }),
+    trusting,
+  ],
+  ["a server that never responds", "connect-timeout", () => listening(createServer()), plaintext],
 ];
 
-describe("a client with", () => {
-  it.each([...LASTING, ...PASSING])("%s says %s", async (...[, cause, target, credentials]) => {
-    const { client, lines } = connect(await target(), { credentials: credentials() });
-    expect((await client.validate(`cc1_${"0".repeat(73)}`)).kind).toBe("invalid");
+describe("an SDK client that connects to an authority", () => {
+  it.each([...LASTING, ...PASSING])(
+    "reports %s as the connection failure %s",
+    async (...[, cause, target, credentials]) => {
+      const { client, lines } = connect(await target(), { credentials: credentials() });
+      expect((await client.validate(`cc1_${"0".repeat(73)}`)).kind).toBe("invalid");
 
-    await eventually(() => client.status().lastFailure?.cause === cause);
-    const failure = await eventually(async () => {
-      const error = await refusal(client.create({ subject: "ada" }));
-      return error.connectionFailure === cause ? error : undefined;
-    });
+      await eventually(() => client.status().lastFailure?.cause === cause);
+      const failure = await eventually(async () => {
+        const error = await refusal(client.create({ subject: "ada" }));
+        return error.connectionFailure === cause ? error : undefined;
+      });
 
-    expect(failure).toMatchObject({
-      reason: cause === "connect-timeout" ? "timeout" : "unreachable",
-      applied: "no",
-    });
-    expect(failure.message).not.toMatch(/Last error|SSL|127\.0\.0\.1|:\d/);
-    await eventually(() => lines.some(([, fields]) => "cause" in fields && fields.cause === cause));
-    expect(JSON.stringify(lines)).not.toMatch(/Last error|SSL|127\.0\.0\.1/);
-  });
+      expect(failure).toMatchObject({
+        reason: cause === "connect-timeout" ? "timeout" : "unreachable",
+        applied: "no",
+      });
+      expect(failure.message).not.toMatch(/Last error|SSL|127\.0\.0\.1|:\d/);
+      await eventually(() =>
+        lines.some(([, fields]) => "cause" in fields && fields.cause === cause),
+      );
+      expect(JSON.stringify(lines)).not.toMatch(/Last error|SSL|127\.0\.0\.1/);
+    },
+  );
 
-  it.each(LASTING)("%s is told by ready()", async (...[, cause, target, credentials]) => {
-    const { client } = connect(await target(), { credentials: credentials() });
+  it.each(LASTING)(
+    "rejects ready() on a permanent failure: %s",
+    async (...[, cause, target, credentials]) => {
+      const { client } = connect(await target(), { credentials: credentials() });
 
-    expect(await refusal(client.ready())).toMatchObject({
-      connectionFailure: cause,
-      applied: "no",
-    });
-    // Nothing that was known before the call ends it: somebody may have mended it since.
-    expect(await refusal(client.ready())).toMatchObject({ connectionFailure: cause });
-  });
+      expect(await refusal(client.ready())).toMatchObject({
+        connectionFailure: cause,
+        applied: "no",
+      });
+      // A second ready() waits for a new failure, because the earlier cause may have been fixed.
+      expect(await refusal(client.ready())).toMatchObject({ connectionFailure: cause });
+    },
+  );
 
-  it.each(PASSING)("%s is waited for by ready()", async (...[, , target, credentials]) => {
-    const { client } = connect(await target(), { credentials: credentials() });
-    const { signal, abort } = abortable();
-    const waiting = refusal(client.ready({ signal }));
-    await eventually(() => client.status().counters.syncFailures >= 6);
-    abort();
+  it.each(PASSING)(
+    "keeps ready() pending on a failure that may be temporary: %s",
+    async (...[, , target, credentials]) => {
+      const { client } = connect(await target(), { credentials: credentials() });
+      const { signal, abort } = abortable();
+      const waiting = refusal(client.ready({ signal }));
+      await eventually(() => client.status().counters.syncFailures >= 6);
+      abort();
 
-    expect(await waiting).toMatchObject({ reason: "cancelled" });
-  });
+      expect(await waiting).toMatchObject({ reason: "cancelled" });
+    },
+  );
 
-  it("the right certificates is ready", async () => {
+  it("becomes ready over mutual TLS with the right certificates", async () => {
     const target = await tlsAuthority({ isMutual: true });
     const { client } = connect(target, { credentials: identified(own) });
     await client.ready();
@@ -255,7 +261,7 @@ describe("a client with", () => {
     expect(client.status().state).toBe("fresh");
   });
 
-  it("no connection yet has changed nothing with a call that its caller ends", async () => {
+  it("reports a call as not applied if it is cancelled before the connection is established", async () => {
     const silent = createServer();
     const { client } = connect(await listening(silent));
     const { signal, abort } = abortable();
@@ -268,23 +274,26 @@ describe("a client with", () => {
 
   it.each([
     ["breaks", (stream: ServerHttp2Stream) => stream.session?.destroy(), "connection-lost"],
-    ["is silent", () => undefined, undefined],
-  ])("a connection that %s under a call may have changed something", async (...row) => {
-    const [, onStream, connectionFailure] = row;
-    const peer = createHttp2Server().on("stream", (stream) => {
-      stream.on("error", () => undefined);
-      onStream(stream);
-    });
-    const { client } = connect(await listening(peer));
+    ["stops responding", () => undefined, undefined],
+  ])(
+    "reports that a call may have been applied if the connection %s during the call",
+    async (...row) => {
+      const [, onStream, connectionFailure] = row;
+      const peer = createHttp2Server().on("stream", (stream) => {
+        stream.on("error", () => undefined);
+        onStream(stream);
+      });
+      const { client } = connect(await listening(peer));
 
-    expect(await refusal(client.create({ subject: "ada" }))).toMatchObject({
-      reason: connectionFailure === undefined ? "timeout" : "unreachable",
-      connectionFailure,
-      applied: "unknown",
-    });
-  });
+      expect(await refusal(client.create({ subject: "ada" }))).toMatchObject({
+        reason: connectionFailure === undefined ? "timeout" : "unreachable",
+        connectionFailure,
+        applied: "unknown",
+      });
+    },
+  );
 
-  it("a correct address, started before its authority, logs the failure and then the recovery", async () => {
+  it("logs the connection failure and then the recovery if it starts before the authority", async () => {
     const port = await freePort();
     const { client, lines } = connect(`127.0.0.1:${String(port)}`);
     const ready = client.ready();
@@ -318,17 +327,20 @@ describe("a caller", () => {
   };
 
   it.each([
-    ["who is not known", newServiceKey(), "caller-unknown"],
-    ["who may not follow revocations", known.key, "caller-not-allowed"],
-  ])("%s is told by ready()", async (_title, serviceKey = "", reason) => {
-    const configuration = new ConfigurationOnDisk(callersSection([known]));
-    folders.push(configuration);
-    const target = await started(createAuthority({ configurationPath: configuration.path }));
-    const { client, lines } = connect(target, { serviceKey });
+    ["with an unknown service key", newServiceKey(), "caller-unknown"],
+    ["without permission to watch revocations", known.key, "caller-not-allowed"],
+  ])(
+    "%s gets the reason from ready(), status() and the log",
+    async (_title, serviceKey = "", reason) => {
+      const configuration = new ConfigurationOnDisk(callersSection([known]));
+      folders.push(configuration);
+      const target = await started(createAuthority({ configurationPath: configuration.path }));
+      const { client, lines } = connect(target, { serviceKey });
 
-    expect(await refusal(client.ready())).toMatchObject({ reason, applied: "no" });
-    expect(client.status().lastFailure).toMatchObject({ cause: reason });
-    expect(lines).toContainEqual([FAILING, { cause: reason }]);
-    expect(JSON.stringify([lines, client.status()])).not.toContain(serviceKey);
-  });
+      expect(await refusal(client.ready())).toMatchObject({ reason, applied: "no" });
+      expect(client.status().lastFailure).toMatchObject({ cause: reason });
+      expect(lines).toContainEqual([FAILING, { cause: reason }]);
+      expect(JSON.stringify([lines, client.status()])).not.toContain(serviceKey);
+    },
+  );
 });

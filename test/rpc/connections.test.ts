@@ -1,4 +1,4 @@
-// Bounds who may keep a connection, and what a call may bring before it is looked at, S-40.
+// Tests the limits on open connections and on the size of request metadata (S-40).
 
 import { connect as connectHttp2, type IncomingHttpHeaders } from "node:http2";
 import { connect as connectTcp } from "node:net";
@@ -42,7 +42,7 @@ interface Stranger {
   readonly isClosed: () => boolean;
 }
 
-/** Opens a connection that says nothing. */
+/** Opens a TCP connection that never sends any data. */
 async function stranger({ port }: Authority): Promise<Stranger> {
   const socket = connectTcp({ port, host: "127.0.0.1" });
   let isClosed = false;
@@ -59,42 +59,45 @@ async function stranger({ port }: Authority): Promise<Stranger> {
   return { isClosed: () => isClosed };
 }
 
-describe.each(["plaintext", "TLS"])("a replica full of strangers, over %s", (transport) => {
-  it("lets a caller in and closes the stranger that came first", async () => {
-    const ca = new TestCa();
-    closers.push(() => {
-      ca.remove();
+describe.each(["plaintext", "TLS"])(
+  "an authority instance filled to connections_max by unauthenticated peers, over %s",
+  (transport) => {
+    it("accepts a new caller by closing the oldest unauthenticated connection", async () => {
+      const ca = new TestCa();
+      closers.push(() => {
+        ca.remove();
+      });
+      const tls = transport === "TLS" ? ca.issue({ names: "IP:127.0.0.1" }) : undefined;
+      const authority = await start({ limits: { connectionsMax: 8 }, ...(tls && { tls }) });
+      const security = tls && { security: credentials.createSsl(ca.cert) };
+      const first = client(authority, security);
+      const { token } = await first.create();
+      const strangers: Stranger[] = [];
+      for (let count = 0; count < 7; count += 1) strangers.push(await stranger(authority));
+
+      const second = client(authority, security);
+      expect((await second.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+
+      await eventually(() => strangers[0]?.isClosed());
+      expect(strangers.slice(1).map(({ isClosed }) => isClosed())).not.toContain(true);
+      expect((await first.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     });
-    const tls = transport === "TLS" ? ca.issue({ names: "IP:127.0.0.1" }) : undefined;
-    const authority = await start({ limits: { connectionsMax: 8 }, ...(tls && { tls }) });
-    const security = tls && { security: credentials.createSsl(ca.cert) };
-    const first = client(authority, security);
-    const { token } = await first.create();
-    const strangers: Stranger[] = [];
-    for (let count = 0; count < 7; count += 1) strangers.push(await stranger(authority));
 
-    const second = client(authority, security);
-    expect((await second.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+    it("closes only unauthenticated connections, however many arrive, and keeps a caller's connection open", async () => {
+      const authority = await start({ limits: { connectionsMax: 4 } });
+      const api = client(authority);
+      const { token } = await api.create();
+      const strangers: Stranger[] = [];
+      for (let count = 0; count < 20; count += 1) strangers.push(await stranger(authority));
 
-    await eventually(() => strangers[0]?.isClosed());
-    expect(strangers.slice(1).map(({ isClosed }) => isClosed())).not.toContain(true);
-    expect((await first.validate(token)).outcome).toBe(ValidationOutcome.VALID);
-  });
+      await eventually(() => strangers.filter(({ isClosed }) => isClosed()).length === 17);
+      expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+    });
+  },
+);
 
-  it("closes strangers and never who has called, however many come", async () => {
-    const authority = await start({ limits: { connectionsMax: 4 } });
-    const api = client(authority);
-    const { token } = await api.create();
-    const strangers: Stranger[] = [];
-    for (let count = 0; count < 20; count += 1) strangers.push(await stranger(authority));
-
-    await eventually(() => strangers.filter(({ isClosed }) => isClosed()).length === 17);
-    expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
-  });
-});
-
-describe("a stranger that calls", () => {
-  it("has no place for it: a call counts once its caller is known", async () => {
+describe("a connection whose call fails authentication", () => {
+  it("does not keep known callers out when connections_max is reached", async () => {
     const edge = { name: "edge", roles: ["issuer", "validator"], tenants: "*" as const, key };
     const file = new ConfigurationOnDisk(callersSection([edge]));
     closers.push(() => {
@@ -133,7 +136,7 @@ describe("the connections of one caller", () => {
     });
   });
 
-  it("above its bound are refused and end, and others' are not", async () => {
+  it("are rejected above connections_per_caller_max, without affecting other callers", async () => {
     const [first, second] = [
       client(authority, { serviceKey: key }),
       client(authority, { serviceKey: key }),
@@ -151,12 +154,12 @@ describe("the connections of one caller", () => {
     expect((await shop.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     expect((await second.validate(token)).outcome).toBe(ValidationOutcome.VALID);
 
-    // Its place comes back with the end of another.
+    // Closing one of the caller's connections makes room for the rejected client.
     first.close();
     await eventually(async () => (await third.validate(token)).outcome === ValidationOutcome.VALID);
   });
 
-  it("that are refused are told so, and end", async () => {
+  it("get RESOURCE_EXHAUSTED and are then closed if they exceed the per-caller limit", async () => {
     for (let count = 0; count < 2; count += 1) {
       await client(authority, { serviceKey: key }).create();
     }
@@ -172,7 +175,7 @@ describe("the connections of one caller", () => {
   });
 });
 
-describe("metadata of more than 8 kB", () => {
+describe("request metadata larger than 8 KiB", () => {
   let authority: Authority;
 
   beforeEach(async () => {
@@ -206,7 +209,7 @@ describe("metadata of more than 8 kB", () => {
     if (!stream.closed) await new Promise((resolve) => stream.once("close", resolve));
   });
 
-  it("is told to clients as HTTP/2 has it, so that one that looks need not send it", async () => {
+  it("has a hard limit of 16 KiB, which the server announces in its HTTP/2 settings", async () => {
     const connection = connectHttp2(`http://${authority.address}`);
     closers.push(() => {
       connection.destroy();
@@ -216,27 +219,30 @@ describe("metadata of more than 8 kB", () => {
     expect(settings).toMatchObject({ maxHeaderListSize: 16_384, maxConcurrentStreams: 256 });
   });
 
-  it.each([17_000, 70_000, 120_000])("and of %d bytes is refused at once, too", async (bytes) => {
-    const api = client(authority);
-    const connection = connectHttp2(`http://${authority.address}`, {
-      maxSendHeaderBlockLength: 1_000_000,
-    });
-    closers.push(() => {
-      connection.destroy();
-    });
-    connection.on("error", () => undefined);
-    await new Promise((resolve) => connection.once("remoteSettings", resolve));
-    const { stream } = call(connection, "/grpc.health.v1.Health/List", {
-      "x-large": "<".repeat(bytes),
-    });
-    if (!stream.closed) await new Promise((resolve) => stream.once("close", resolve));
+  it.each([17_000, 70_000, 120_000])(
+    "causes an immediate stream reset at %d bytes, and the server keeps serving",
+    async (bytes) => {
+      const api = client(authority);
+      const connection = connectHttp2(`http://${authority.address}`, {
+        maxSendHeaderBlockLength: 1_000_000,
+      });
+      closers.push(() => {
+        connection.destroy();
+      });
+      connection.on("error", () => undefined);
+      await new Promise((resolve) => connection.once("remoteSettings", resolve));
+      const { stream } = call(connection, "/grpc.health.v1.Health/List", {
+        "x-large": "<".repeat(bytes),
+      });
+      if (!stream.closed) await new Promise((resolve) => stream.once("close", resolve));
 
-    expect(stream.rstCode).not.toBe(0);
-    expect((await api.create()).token).not.toBe("");
-  });
+      expect(stream.rstCode).not.toBe(0);
+      expect((await api.create()).token).not.toBe("");
+    },
+  );
 });
 
-/** Begins a call and sends no message. */
+/** Starts a gRPC call by sending its headers, but sends no request message. */
 function call(
   connection: ReturnType<typeof connectHttp2>,
   path: string,

@@ -18,7 +18,7 @@ withAuthority(
 );
 
 describe("CreateSession", () => {
-  it("returns a session with everything it was told and a token that validates", async () => {
+  it("returns a session with all the requested fields, and a token that validates", async () => {
     const created = await api.create({
       subject,
       clientId: "web",
@@ -62,7 +62,7 @@ describe("CreateSession", () => {
     expect((await api.validate(created.token)).outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("hands out a recovery token only where the policy allows recovery", async () => {
+  it("returns a recovery token if the policy allows recovery, and that token does not validate as a session token", async () => {
     const created = await api.create({ subject, policy: "recoverable" });
 
     expect(created.recoveryToken).toMatch(/^ccr1_[0-9a-f]{2}[0-9A-Za-z]{71}$/);
@@ -86,7 +86,7 @@ describe("CreateSession", () => {
     });
   });
 
-  it("names the sessions that had to go (S-10)", async () => {
+  it("returns the ids of the sessions that it evicted to stay within the subject's limit (S-10)", async () => {
     const first = await api.create({ subject });
     await api.create({ subject });
     await api.create({ subject });
@@ -98,7 +98,7 @@ describe("CreateSession", () => {
     expect(answer.ended?.reason).toBe(RevocationReason.LIMIT_EXCEEDED);
   });
 
-  it("keeps an anonymous session out of every index", async () => {
+  it("creates an anonymous session, which cannot be listed by its empty subject", async () => {
     const created = await api.create({ subject: "" });
 
     expect((await api.validate(created.token)).session?.subject).toBe("");

@@ -1,4 +1,4 @@
-// Reads the metrics of a replica as Prometheus reads them.
+// Tests the metrics of an authority instance by scraping them as Prometheus does.
 
 import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -31,14 +31,14 @@ import { TestWatch } from "./watch-client.js";
 
 const METRICS_LISTEN = { host: "127.0.0.1", port: 0 };
 
-/** Shown only by a store that is another process. */
+/** The metrics that have values only with the Redis store. */
 const REDIS_ONLY: readonly string[] = [
   MEASURED.scripts.name,
   "coatcheck_store_memory_used_bytes",
   "coatcheck_store_memory_limit_bytes",
 ];
 
-/** Shown only with TLS. */
+/** This metric has a value only if TLS is configured. */
 const CERTIFICATE_EXPIRY = "coatcheck_certificate_expiry_timestamp_seconds";
 
 let authority: Authority;
@@ -58,7 +58,7 @@ afterEach(async () => {
   await authority.close();
 });
 
-/** Something of everything: what is never counted has no series. */
+/** Makes a variety of calls, because some metrics have no series until they count something. */
 async function liveALittle(): Promise<void> {
   const { token, session } = await api.create();
   await api.validate(token);
@@ -76,8 +76,8 @@ async function liveALittle(): Promise<void> {
   await api.sync();
 }
 
-describe("the metrics", () => {
-  it("are the table, no more and no less", async () => {
+describe("the authority's metrics", () => {
+  it("are exactly those declared in INSTRUMENTS", async () => {
     await start({ policies: { strict: { maxSessionsPerSubject: 1, limitAction: "deny" } } });
     await liveALittle();
 
@@ -85,7 +85,7 @@ describe("the metrics", () => {
 
     const table = INSTRUMENTS.map(({ name, kind }) => [prometheusName(name), kind] as const);
     expect([...declared(text)]).toEqual(table);
-    // Each has a value once there is something to count.
+    // After these calls, every metric has a value, except those that need Redis or TLS.
     const shown = new Set(parseSeries(text).map(({ name }) => name.replace(/_count$/, "")));
     const silent = table.map(([name]) => name).filter((name) => !shown.has(name));
     expect(silent).toEqual([...REDIS_ONLY, CERTIFICATE_EXPIRY]);
@@ -103,7 +103,7 @@ describe("the metrics", () => {
     expect(readMetricTable("Authority")).toEqual(inCode);
   });
 
-  it("have the labels of the table and no others", async () => {
+  it("have exactly the labels declared in INSTRUMENTS", async () => {
     await start();
     await liveALittle();
 
@@ -132,12 +132,12 @@ describe("the metrics", () => {
     for (const canary of [token, session?.sessionId ?? "", "acme", "alice", "orders"]) {
       expect(text).not.toContain(canary);
     }
-    // No more values than the contract has names, whatever is asked.
+    // Label values must come from fixed names, never from request data, so none may be long.
     const values = new Set(parseSeries(text).flatMap(({ labels }) => Object.values(labels)));
     expect([...values].filter((value) => value.length > 60)).toEqual([]);
   });
 
-  it("show what alerts wait for as 0 before it happens, and a revocation that fell short", async () => {
+  it("start the counters that alerts use at 0, and count a revocation that missed its requested propagation", async () => {
     await start();
     const waits = "coatcheck_propagation_waits_total";
     const before = await read();
@@ -153,7 +153,7 @@ describe("the metrics", () => {
     expect(valueOf(await read(), waits, { result: "reached" })).toBe(0);
   });
 
-  it("tell when the chain that is in use expires", async () => {
+  it("report the earliest expiry in the server's current certificate chain", async () => {
     const ca = new TestCa();
     const { certPath, keyPath, cert } = ca.issue({ names: "IP:127.0.0.1", days: 30 });
     async function expectEndOf(pem: Buffer): Promise<void> {
@@ -170,7 +170,7 @@ describe("the metrics", () => {
     ca.remove();
   });
 
-  it("count what limits refused, by the limit's name in the file (S-39, S-40)", async () => {
+  it("count rejections per limit, labelled with the limit's configuration key (S-39, S-40)", async () => {
     await start({
       limits: {
         connectionsMax: 1,
@@ -227,7 +227,7 @@ describe("the metrics", () => {
     });
   });
 
-  it("count refused streams, and calls that were shed, by method", async () => {
+  it("count streams rejected by a limit, and count load-shed calls by method", async () => {
     await start({
       limits: { callsInFlightMax: 16, streamsPerPeerMax: 1 },
       createStore: wrappedStore({
@@ -307,7 +307,7 @@ describe("the metrics", () => {
     expect(valueOf(text, "coatcheck_log_events_total")).toBe(2);
   });
 
-  it("count a repeat as no session, and no rejection", async () => {
+  it("count a retried create only once, and do not count a reused request id as a rejected session", async () => {
     await start();
     const request = { requestId: "once", retrySecret: Buffer.alloc(32, 1) };
     await api.create(request);
@@ -320,7 +320,7 @@ describe("the metrics", () => {
     expect(valueOf(text, "coatcheck_sessions_rejected_total")).toBeUndefined();
   });
 
-  it("show watchers, their position and Syncs", async () => {
+  it("report watchers by state, Syncs, and the head and age of the revocation log", async () => {
     await start();
     const { token } = await api.create();
     await using service = createService(authority.address);
@@ -337,7 +337,7 @@ describe("the metrics", () => {
     expect(valueOf(text, "coatcheck_feed_age_seconds", { partition: "15" })).toBeLessThan(1);
   });
 
-  it("show an outage of the store, and still everything else", async () => {
+  it("report a store outage, and can still be scraped during it", async () => {
     let isAway = false;
     await start({
       createStore: (options) => {
@@ -372,14 +372,14 @@ describe("the metrics", () => {
 });
 
 describe("the metrics listener", () => {
-  it("is not there unless it is asked for", async () => {
+  it("is off unless metricsListen is set", async () => {
     authority = await createAuthority();
     api = new SessionApi(authority.address);
 
     expect(authority.metricsAddress).toBeUndefined();
   });
 
-  it("serves one path, to readers only", async () => {
+  it("serves only /metrics, and rejects POST with 405", async () => {
     await start();
     const address = authority.metricsAddress ?? "";
 
@@ -421,7 +421,7 @@ describe("the metrics listener", () => {
     expect(lines.join()).not.toContain("canary-");
   });
 
-  it("asks the store once for all who ask at once", async () => {
+  it("queries the store once for concurrent scrapes", async () => {
     let asked = 0;
     await start({
       createStore: (options) => {
@@ -437,14 +437,14 @@ describe("the metrics listener", () => {
     });
     const address = authority.metricsAddress ?? "";
 
-    // In one packet, so that all of them have come before the first is answered.
+    // The requests are sent in one write, so that all of them arrive before the first response.
     const answers = await pipelined(address, 8);
 
     expect(answers).toBe(8);
     expect(asked).toBe(1);
   });
 
-  it("holds no more connections than it says", async () => {
+  it("keeps at most 16 connections open", async () => {
     await start();
     const [host = "", port = ""] = (authority.metricsAddress ?? "").split(":");
     const sockets = await Promise.all(
@@ -475,7 +475,7 @@ describe("the metrics listener", () => {
   });
 });
 
-describe("metrics for other machines", () => {
+describe("metrics on a non-loopback address with mutual TLS", () => {
   const ca = new TestCa();
   const stranger = new TestCa("another authority");
   const server = ca.issue({ names: "IP:127.0.0.1" });
@@ -494,15 +494,15 @@ describe("metrics for other machines", () => {
     });
   });
 
-  it("are served to a client with a certificate of the right authority", async () => {
+  it("are served to a client whose certificate is signed by the client CA", async () => {
     expect(await ask({ ca: ca.cert, cert: scraper.cert, key: scraper.key })).toBe(200);
   });
 
   it.each<[name: string, options: () => RequestOptions]>([
-    ["none", () => ({})],
-    ["one of another authority", () => pair(stranger.issue({ names: "DNS:prometheus" }))],
-    ["one that has expired", () => pair(ca.issue({ names: "DNS:prometheus", days: -1 }))],
-    ["one that signs itself", () => pair(ca.selfSigned({ names: "DNS:prometheus" }))],
+    ["missing", () => ({})],
+    ["from an untrusted CA", () => pair(stranger.issue({ names: "DNS:prometheus" }))],
+    ["expired", () => pair(ca.issue({ names: "DNS:prometheus", days: -1 }))],
+    ["self-signed", () => pair(ca.selfSigned({ names: "DNS:prometheus" }))],
   ])("are refused to a client whose certificate is %s (S-25, S-26)", async (_name, options) => {
     await expect(ask({ ca: ca.cert, ...options() })).rejects.toThrow();
   });
@@ -515,7 +515,7 @@ describe("metrics for other machines", () => {
     await expect(scrape(`127.0.0.1:${metricsPort()}`)).rejects.toThrow();
   });
 
-  it("are served with new certificates once the files have them (S-29)", async () => {
+  it("are served with the new server certificate after its files are replaced and reloaded (S-29)", async () => {
     const renewed = stranger.issue({ names: "IP:127.0.0.1" });
     writeFileSync(server.keyPath, renewed.key);
     writeFileSync(server.certPath, renewed.cert);
@@ -546,7 +546,7 @@ describe("metrics for other machines", () => {
   }
 });
 
-describe("metrics for strangers", () => {
+describe("metrics on a non-loopback address without mutual TLS", () => {
   it("are not served without client certificates unless plaintext is explicitly allowed", async () => {
     await start();
 
@@ -579,7 +579,7 @@ async function post(address: string): Promise<number> {
   });
 }
 
-/** Writes so many requests at once, and counts those that are answered with a scrape. */
+/** Pipelines `requests` scrapes on one connection, and returns the number of 200 responses. */
 async function pipelined(address: string, requests: number): Promise<number> {
   const [host = "", port = ""] = address.split(":");
   const socket = connect(Number(port), host);

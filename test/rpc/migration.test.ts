@@ -29,7 +29,7 @@ let authority: Authority;
 let api: SessionApi;
 let store: Store;
 let intercept: Intercept;
-/** The time by which the store is ahead: that of both stores follows the monotonic clock. */
+/** The offset added to the store's monotonic clock, so that a test can move its time forward. */
 let aheadMs = 0;
 
 beforeEach(async () => {
@@ -57,7 +57,7 @@ async function liveIds(subject = "alice"): Promise<string[]> {
 }
 
 describe("ExchangeSession", () => {
-  it("hands all requests of one browser the same token", async () => {
+  it("returns the same token to concurrent exchanges of one old session id", async () => {
     const session = { subject: "alice", attributes: new Map([["cart", "7"]]) };
     await importOne(api, OLD, { session });
 
@@ -70,7 +70,7 @@ describe("ExchangeSession", () => {
     expect(await api.validate(token)).toMatchObject({ outcome: ValidationOutcome.VALID, session });
   });
 
-  it("without a grace hands the token to one call and its repeat, also after another import", async () => {
+  it("returns the token only to the first request and its retries if the policy has no rotation grace, even after a second import", async () => {
     await importOne(api, OLD, { session: { subject: "alice", policy: "strict" } });
     const { token } = await exchange(api, OLD, "first");
 
@@ -85,7 +85,7 @@ describe("ExchangeSession", () => {
     });
   });
 
-  it("ends the session when the old id comes back late, S-57", async () => {
+  it("revokes the session for token reuse if the old id is presented again after the grace period (S-57)", async () => {
     await importOne(api, OLD);
     const { token } = await exchange(api, OLD);
     aheadMs += GRACE_MS + MINUTE_MS;
@@ -97,7 +97,7 @@ describe("ExchangeSession", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
-  it("does not find the id for another tenant", async () => {
+  it("returns NOT_FOUND for an old session id that was imported into another tenant", async () => {
     await importOne(api, OLD);
 
     expect((await exchange(api, { ...OLD, tenantId: "globex" })).outcome).toBe(
@@ -105,7 +105,7 @@ describe("ExchangeSession", () => {
     );
   });
 
-  it("is in the SDK, whose cache knows a logout by the old id at once", async () => {
+  it("works through the SDK, whose cache rejects the token as soon as revokeImported returns", async () => {
     const sessions = createSessionClient({
       target: authority.address,
       credentials: "plaintext",
@@ -133,7 +133,7 @@ describe("ExchangeSession", () => {
 });
 
 describe("RevokeImportedSession", () => {
-  it("of an invented id takes nothing from the revocations of subjects, S-39", async () => {
+  it("does not use up the rate limit of RevokeSubject when it is called with an unknown id (S-39)", async () => {
     await logOut(api, OLD);
 
     expect((await api.revokeSubject()).revision).toBeDefined();
@@ -141,7 +141,7 @@ describe("RevokeImportedSession", () => {
 });
 
 describe("ImportSessions", () => {
-  it("tells the audit trail the origin, as any creation does", async () => {
+  it("records the session's origin in the audit trail, as CreateSession does", async () => {
     await importOne(api, OLD, { session: { origin: "old-shop" } });
 
     const request = ListAuditEventsRequest.create({ tenantId: "acme" });
@@ -151,7 +151,7 @@ describe("ImportSessions", () => {
   });
 
   it.each(["alice", ""])(
-    "creates one session of many attempts at once, for %j",
+    "creates one session from concurrent imports of the same id, with the subject %j",
     async (subject) => {
       const item = ForeignSession.create({ foreignId: OLD.foreignId, session: { subject } });
       const request = { tenantId: "acme", items: [item, item, item], dryRun: false };
@@ -167,7 +167,7 @@ describe("ImportSessions", () => {
     },
   );
 
-  it("completes an attempt that ended right after the creation", async () => {
+  it("completes an earlier import that failed right after it created the session", async () => {
     intercept.after = (method) => {
       if (method === "create") throw new Error("The replica died");
     };
@@ -182,21 +182,24 @@ describe("ImportSessions", () => {
 
   it.each<[string, () => Promise<unknown>]>([
     ["a logout", () => logOut(api, OLD)],
-    ["a revocation of the subject", () => api.revokeSubject()],
-    ["a revocation of the tenant", () => api.revokeTenant({})],
-  ])("brings nothing back after %s, not even once the record is gone", async (_name, end) => {
-    const { sessionId } = await importOne(api, OLD);
-    await end();
-    expect((await exchange(api, OLD)).outcome).toBe(ValidationOutcome.REVOKED);
-    aheadMs += 60 * MINUTE_MS;
-    await store.sessions.reap(partitionOf(sessionId), 10);
+    ["a revocation of its subject", () => api.revokeSubject()],
+    ["a revocation of its tenant", () => api.revokeTenant({})],
+  ])(
+    "does not revive a session after %s, even once its record has been deleted",
+    async (_name, end) => {
+      const { sessionId } = await importOne(api, OLD);
+      await end();
+      expect((await exchange(api, OLD)).outcome).toBe(ValidationOutcome.REVOKED);
+      aheadMs += 60 * MINUTE_MS;
+      await store.sessions.reap(partitionOf(sessionId), 10);
 
-    expect((await importOne(api, OLD)).outcome).toBe(ImportOutcome.ENDED);
-    expect((await exchange(api, OLD)).outcome).toBe(ValidationOutcome.NOT_FOUND);
-    expect(await liveIds()).toEqual([]);
-  });
+      expect((await importOne(api, OLD)).outcome).toBe(ImportOutcome.ENDED);
+      expect((await exchange(api, OLD)).outcome).toBe(ValidationOutcome.NOT_FOUND);
+      expect(await liveIds()).toEqual([]);
+    },
+  );
 
-  it("yields to a logout that overtook it", async () => {
+  it("leaves no active session if the old id was logged out before the import", async () => {
     await logOut(api, OLD);
 
     expect((await importOne(api, OLD)).outcome).toBe(ImportOutcome.ENDED);
@@ -204,7 +207,7 @@ describe("ImportSessions", () => {
     expect(await liveIds()).toEqual([]);
   });
 
-  it("ends the session of an old id that has passed to another subject", async () => {
+  it("revokes the imported session if its old id is imported again with a different subject", async () => {
     await importOne(api, OLD);
 
     expect((await importOne(api, OLD, { session: { subject: "bob" } })).outcome).toBe(
@@ -214,7 +217,7 @@ describe("ImportSessions", () => {
     expect(await liveIds("bob")).toEqual([]);
   });
 
-  it("evicts nothing, and does not take the room that a revocation makes later", async () => {
+  it("skips a session over the subject's limit without evicting another, and does not import it after a revocation frees capacity", async () => {
     const { session } = await api.create();
     const item = { session: { subject: "alice", policy: "single" } };
 
@@ -224,7 +227,7 @@ describe("ImportSessions", () => {
     expect((await importOne(api, OLD, item)).outcome).toBe(ImportOutcome.ENDED);
   });
 
-  it("keeps the deadlines of the old session", async () => {
+  it("preserves the old session's idle and absolute deadlines, and skips an expired session", async () => {
     const nowMs = Date.now();
     const lifetime = {
       idleTimeout: millisToDuration(20 * MINUTE_MS),
@@ -254,7 +257,7 @@ describe("ImportSessions", () => {
     ["session", { session: { tenantId: "globex" } }],
     ["attributes", { session: { attributes: new Map([["password", "x"]]) } }],
     ["subject", { session: { subject: "a\n" } }],
-  ])("refuses an item for its %s", async (field, item) => {
+  ])("rejects an item whose %s field is invalid", async (field, item) => {
     const { error } = await importOne(api, OLD, item);
 
     expect(error?.message).toContain(`Invalid field "${field}":`);

@@ -42,7 +42,7 @@ function fileWith(name: string, content: string | Buffer): string {
   return join(folder, name);
 }
 
-describe("the service key of a command", () => {
+describe("the service key of the command-line tool", () => {
   const KEY = "k3y-0123456789-0123456789-0123456789-0123456789";
 
   it("is read without the white space and byte-order mark around it", async () => {
@@ -74,7 +74,7 @@ describe("the service key of a command", () => {
     [{ COATCHECK_SERVICE_KEY: `${KEY}\n${KEY}` }, "several lines"],
     [{ COATCHECK_SERVICE_KEY: `\u201c${KEY}\u201d` }, "non-ASCII character"],
     [{ COATCHECK_SERVICE_KEY_FILE: KEY }, "COATCHECK_SERVICE_KEY_FILE (ENOENT)"],
-  ])("is not shown when %j is refused", async (env, cause) => {
+  ])("is not printed in the error for the invalid setting %j", async (env, cause) => {
     const { code, stdout, stderr } = await coatcheck(["stats"], env);
 
     expect(code).toBe(2);
@@ -84,7 +84,7 @@ describe("the service key of a command", () => {
 });
 
 describe("sessions revoke-listed", () => {
-  /** Creates a session, and returns its id first in a list of ids that name no session. */
+  /** Creates a session, and returns `count` ids: that session's id, then ids of no session. */
   async function listOf(count: number): Promise<readonly [string, ...string[]]> {
     const { session } = await api.create();
     const unknown = Array.from({ length: count - 1 }, (_, index) =>
@@ -93,7 +93,7 @@ describe("sessions revoke-listed", () => {
     return [session?.sessionId ?? "", ...unknown];
   }
 
-  it("revokes nothing if a line after the first batch is invalid", async () => {
+  it("revokes nothing if any line is invalid, even a line after the first batch", async () => {
     const ids = await listOf(300);
     const path = fileWith("psql.txt", [...ids, "(300 rows)"].join("\n"));
 
@@ -105,7 +105,7 @@ describe("sessions revoke-listed", () => {
     expect(JSON.parse(stdout)).toMatchObject({ state: "active" });
   });
 
-  it("reports the totals if a later request fails", async () => {
+  it("reports how many sessions it processed if a later batch fails", async () => {
     const path = fileWith("fails.txt", (await listOf(300)).join("\n"));
     let revocations = 0;
     intercept.before = (method) => {
@@ -121,30 +121,33 @@ describe("sessions revoke-listed", () => {
     );
   });
 
-  it.each(["SIGINT", "SIGTERM"])("reports the totals after %s", async (signal) => {
-    const path = fileWith("stopped.txt", (await listOf(2000)).join("\n"));
-    const child = startChild("server/src/cli/coatcheck.ts", {
-      args: ["--json", "--target", authority.address, "sessions", "revoke-listed", path, "--yes"],
-    });
-    let done = 0;
-    intercept.before = (method) => {
-      if (method === "revoke" && (done += 1) === 1) process.kill(child.pid, signal);
-    };
+  it.each(["SIGINT", "SIGTERM"])(
+    "reports how many sessions it processed when %s interrupts it",
+    async (signal) => {
+      const path = fileWith("stopped.txt", (await listOf(2000)).join("\n"));
+      const child = startChild("server/src/cli/coatcheck.ts", {
+        args: ["--json", "--target", authority.address, "sessions", "revoke-listed", path, "--yes"],
+      });
+      let done = 0;
+      intercept.before = (method) => {
+        if (method === "revoke" && (done += 1) === 1) process.kill(child.pid, signal);
+      };
 
-    expect(await child.exited).toEqual({ code: 1, signal: null });
-    expect(JSON.parse(child.stdout)).toMatchObject({
-      ...{ revoked: 1, not_found: done - 1, remaining: 2000 - done },
-    });
-    expect(child.stderr).toContain(`Interrupted. ${done} of 2000 session ids were processed.`);
-  });
+      expect(await child.exited).toEqual({ code: 1, signal: null });
+      expect(JSON.parse(child.stdout)).toMatchObject({
+        ...{ revoked: 1, not_found: done - 1, remaining: 2000 - done },
+      });
+      expect(child.stderr).toContain(`Interrupted. ${done} of 2000 session ids were processed.`);
+    },
+  );
 });
 
-describe("an option", () => {
+describe("a command-line option", () => {
   it.each([
     ["2026-12-03", "2026-12-03T00:00:00.000Z"],
     ["2026-12-03 00:00", "2026-12-02T15:00:00.000Z"],
     ["Thu, 24 Dec 2026 10:00:00 GMT", "2026-12-24T10:00:00.000Z"],
-  ])("that is the instant %j is printed as it was understood", async (given, understood) => {
+  ])("with the date %j is echoed to stderr as a UTC timestamp", async (given, understood) => {
     const env = { TZ: "Asia/Tokyo" };
 
     const audit = await coatcheck(["audit", "--since", given], env);
@@ -154,13 +157,13 @@ describe("an option", () => {
     expect(find.stderr).toContain(`--created-before is ${understood}\n`);
   });
 
-  it("that is an instant has its time zone rule in the help", async () => {
+  it("that takes a date explains the default time zone in --help", async () => {
     const { stdout } = await coatcheck(["sessions", "revoke-tenant", "--help"]);
 
     expect(stdout.replaceAll("\n", " ")).toMatch(/2026-01-31 is midnight UTC, .* is local time/);
   });
 
-  it("--target uses the last of several", async () => {
+  it("that is repeated, such as --target, uses the last value", async () => {
     const run = await coatcheck([
       "--target",
       "127.0.0.1:1",
@@ -172,7 +175,7 @@ describe("an option", () => {
     expect(run).toMatchObject({ code: 0, stderr: "" });
   });
 
-  it("with choices ignores case", async () => {
+  it("with a fixed set of values accepts them in any letter case", async () => {
     const sessionId = (await api.create()).session?.sessionId ?? "";
     const cause = ["--reason", "USER_LOGOUT", "--until", "Committed"];
 
@@ -185,7 +188,7 @@ describe("an option", () => {
   });
 });
 
-describe("bidirectional marks", () => {
+describe("Unicode bidirectional control characters", () => {
   it("are escaped in --json output", async () => {
     const subject = "ada\u202egpj.exe";
     const sessionId = (await api.create({ subject })).session?.sessionId ?? "";
@@ -196,7 +199,7 @@ describe("bidirectional marks", () => {
     expect(JSON.parse(stdout)).toMatchObject({ subject });
   });
 
-  it("are replaced in errors", async () => {
+  it("are replaced with a placeholder in error messages", async () => {
     const { stderr } = await coatcheck(["audit", "--limit", "1\u202e\u001b[2J"]);
 
     expect(stderr).toContain("'1\u00b7\u00b7[2J' is invalid");

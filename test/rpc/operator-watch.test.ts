@@ -40,7 +40,7 @@ async function create(subject = "alice"): Promise<string> {
 }
 
 describe("coatcheck watch", () => {
-  it("prints revocations as they happen, and nothing of another tenant", async () => {
+  it("prints revocations as they happen, only for the tenant in --tenant", async () => {
     const watching = start("watch", "--tenant", tenantId, "--limit", "2");
     await watching.waitForLine(/watching/);
     const sessionId = await create();
@@ -69,7 +69,7 @@ describe("coatcheck watch", () => {
   });
 });
 
-describe("coatcheck watch over a restart", () => {
+describe("coatcheck watch across an authority restart", () => {
   const listen = { host: "127.0.0.1", port: 0 };
   let replica: Authority;
 
@@ -129,7 +129,7 @@ describe("coatcheck watch over a restart", () => {
   });
 });
 
-describe("coatcheck into a pipe", () => {
+describe("coatcheck with piped output", () => {
   it("is terminated by SIGINT like any other command", async () => {
     const watching = start("watch");
     await watching.waitForLine(/watching/);
@@ -152,7 +152,7 @@ describe("coatcheck into a pipe", () => {
   });
 });
 
-/** A store that outlives the authorities that use it, until `close`. */
+/** Opens a store that stays open when an authority that uses it closes, until `close` is called. */
 async function openStore(): Promise<{ store: Store; close: () => Promise<void> }> {
   const options = { maxStalenessMs: 3_000, logRetention: 1_000, clock: systemClock };
   const store = storeUnderTest.create(options);

@@ -87,7 +87,7 @@ describe("coatcheck sessions", () => {
     expect(table.stdout).not.toContain(ended);
   });
 
-  it("shows no escape sequence that a caller wrote (S-45)", async () => {
+  it("replaces terminal control characters in session data before printing it (S-45)", async () => {
     const { session } = await api.create({ tenantId, device: device("\u001b[2Jphone\r\n") });
 
     const { stdout } = await coatcheck("sessions", "get", session?.sessionId ?? "");
@@ -191,7 +191,7 @@ describe("coatcheck audit", () => {
     const sessionId = await create();
     const call = { method: "m", caller: "loud", sessionId: "", reasonAdmin: "", statusCode: 7 };
     const flood = Array.from({ length: 64 }, () => ({ ...call, eventId: "e", tenantId: "loud" }));
-    // This is more than the authority scans for one page.
+    // These 5,120 entries are more than the authority scans for one page.
     for (let batch = 0; batch < 80; batch += 1) await store.audit.appendDenied(0, flood);
 
     expect(await json("audit", "--tenant", tenantId)).toMatchObject([{ session_id: sessionId }]);
@@ -251,11 +251,11 @@ describe("the exit code of coatcheck", () => {
     ["an unknown command", ["sesions"]],
     ["a missing argument", ["sessions", "get"]],
     ["an unknown reason", ["sessions", "revoke", "x", "--reason", "because"]],
-    ["a client that is empty", ["sessions", "revoke-tenant", "x", "--client", "", "--yes"]],
+    ["an empty --client", ["sessions", "revoke-tenant", "x", "--client", "", "--yes"]],
     ["a duration without a unit", ["incident", "set", "--lasts", "10"]],
     ["an argument that the authority rejects", ["sessions", "get", "x"]],
     ["plaintext to another machine", ["--target", "authority.example:7443", "stats"]],
-    ["a doctor without a Redis", ["doctor"]],
+    ["doctor without a Redis URL", ["doctor"]],
   ])("is 2 for %s, with a message on stderr only", async (_, args) => {
     const run = await coatcheck(...args);
 

@@ -8,8 +8,8 @@ import { failure, invoke, type SessionApi } from "../../fixtures/session-api.js"
 import { withAuthority } from "./with-authority.js";
 
 /*
- * The preconditions of the contract, as any client may send them: `tenant_id` wherever a
- * session is named by its id or token, `subject` on get, update and revoke.
+ * Tests the ownership preconditions of the gRPC API: `tenant_id` on every call that identifies a
+ * session by its id or token, and `subject` on get, update and revoke.
  */
 
 let api: SessionApi;
@@ -27,7 +27,7 @@ beforeEach(async () => {
   sessionId = created.session?.sessionId ?? "";
 });
 
-/** Every call that takes a precondition, of one session, with what it answered. */
+/** Calls every RPC that accepts the precondition on one session, and returns the results. */
 async function callAll(
   named: { readonly sessionId: string; readonly token: string },
   condition: { readonly tenantId?: string; readonly subject?: string },
@@ -65,7 +65,7 @@ async function callAll(
   ];
 }
 
-/** A token of no session: it has the shape of one, and nothing more. */
+/** Returns a well-formed token that belongs to no session. */
 function unknownToken(partition: number): string {
   const source = { key: randomUUID(), nonce: Buffer.alloc(16, 1) };
   return formatToken(mintSessionId(partition), deriveSecret(source));
@@ -77,13 +77,13 @@ async function auditOf(tenantId: string): Promise<number> {
   return (await invoke(listAuditEvents, request)).events.length;
 }
 
-describe("a precondition that is not met", () => {
+describe("a tenant or subject precondition that is not met", () => {
   it.each([
     ["another tenant", { tenantId: "globex" }],
     ["another subject", { tenantId: "acme", subject: "mallory" }],
-    ["no subject", { tenantId: "acme", subject: "" }],
-    ["the subject's namesake", { tenantId: "globex", subject: "alice" }],
-  ])("is answered as a session that never was: %s", async (_name, condition) => {
+    ["an empty subject", { tenantId: "acme", subject: "" }],
+    ["a subject in another tenant", { tenantId: "globex", subject: "alice" }],
+  ])("gets the same response as a nonexistent session: %s", async (_name, condition) => {
     const partition = Number.parseInt(sessionId.slice(0, 2), 16);
     const ghost = { sessionId: mintSessionId(partition), token: unknownToken(partition) };
     const before = await auditOf("acme");
@@ -97,7 +97,7 @@ describe("a precondition that is not met", () => {
     expect((await api.get(sessionId)).session).toMatchObject({ version: 1n });
   });
 
-  it("is looked at before a repeat is handed the first result", async () => {
+  it("is checked before an idempotent retry is given the original result", async () => {
     const rotate = { token, trigger: RotationTrigger.LOGIN, requestId: randomUUID() };
     const own = await api.rotate({ ...rotate, tenantId: "acme" });
     const update = { sessionId, set: new Map([["a", "1"]]), requestId: randomUUID() };
@@ -113,11 +113,12 @@ describe("a precondition that is not met", () => {
     }
 
     expect(own.token).not.toBe("");
-    // A fact that never changes is no argument: with it, without it, it is the same call.
+    // A session's tenant and subject never change, so they are not compared when a retry is
+    // matched. A retry without the precondition counts as the same request.
     expect(await api.revoke(revoke)).toMatchObject({ found: true, alreadyRevoked: false });
   });
 
-  it("binds nobody: an anonymous session of another tenant is not logged in", async () => {
+  it("prevents a login to another tenant's anonymous session", async () => {
     const anonymous = await api.create({ subject: "" });
     const login = {
       token: anonymous.token,
@@ -136,8 +137,8 @@ describe("a precondition that is not met", () => {
   });
 });
 
-describe("a precondition that is met, or absent", () => {
-  it("changes nothing", async () => {
+describe("a tenant or subject precondition", () => {
+  it("lets get, update, rotate and revoke succeed if it is met", async () => {
     const met = { tenantId: "acme", subject };
 
     expect((await api.get(sessionId, met)).session?.subject).toBe(subject);
@@ -173,14 +174,14 @@ describe("a precondition that is met, or absent", () => {
   });
 });
 
-describe("a session that is named as owned", () => {
-  it("is changed and ended where it is its owner's", async () => {
+describe("a session identified by owned_session_id", () => {
+  it("can be updated and revoked if the tenant and subject match", async () => {
     const own = { tenantId: "acme", subject };
     const set = new Map([["theme", "dark"]]);
     const requestId = randomUUID();
     const updated = await api.update({ ownedSessionId: sessionId, set, requestId, ...own });
     expect(updated.session).toMatchObject({ sessionId, version: 2n });
-    // By its plain name it is the same call.
+    // A retry that uses session_id instead of owned_session_id counts as the same request.
     expect(await api.update({ sessionId, set, requestId })).toEqual(updated);
 
     const target = { $case: "ownedSessionId", value: sessionId } as const;
@@ -188,7 +189,7 @@ describe("a session that is named as owned", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
-  it("is refused without a tenant, misspelt, or under both names", async () => {
+  it("is rejected if tenant_id is missing, the id is malformed, or session_id is also set", async () => {
     const target = { $case: "ownedSessionId", value: sessionId } as const;
     const misspelt = { $case: "ownedSessionId", value: "x" } as const;
     const refusals = [

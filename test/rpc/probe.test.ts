@@ -49,7 +49,7 @@ let subject = "";
 const probes: Child[] = [];
 
 beforeAll(async () => {
-  // As docs/operations/monitoring.md has it.
+  // This is the configuration that docs/operations/monitoring.md recommends.
   configuration = new ConfigurationOnDisk({
     policies: { probe: { idle_timeout: "5m", absolute_timeout: "5m" } },
     tenants: [{ id: TENANT, policies: ["probe"] }],
@@ -85,7 +85,7 @@ afterEach(async () => {
   for (const child of probes.splice(0)) await child.kill();
 });
 
-/** A probe of two instances, one for each target. */
+/** Starts `coatcheck probe` with one SDK process for each target. */
 function start(targets: readonly string[], ...options: readonly string[]): Child {
   const args = [
     ...targets.flatMap((target) => ["--target", target]),
@@ -98,7 +98,7 @@ function start(targets: readonly string[], ...options: readonly string[]): Child
   return child;
 }
 
-/** The sessions of this test that are still alive. */
+/** Counts the active sessions that this test's probe has created. */
 async function left(): Promise<number> {
   const subjects = subjectsOf(TENANT, subject);
   const pages = await Promise.all(
@@ -108,7 +108,7 @@ async function left(): Promise<number> {
 }
 
 describe("coatcheck probe", () => {
-  it("measures every instance until it is stopped, and leaves no session and no secret", async () => {
+  it("measures every target until it is stopped, leaves no active session, and prints no secret", async () => {
     const metrics = `127.0.0.1:${await freePort()}`;
     const targets = [authority.address, proxy.address];
     const child = start(targets, "--json", "--metrics", metrics);
@@ -130,7 +130,7 @@ describe("coatcheck probe", () => {
     expect(await left()).toBe(0);
   });
 
-  it("exits 1 once a cache accepted for longer than the bound", async () => {
+  it("exits with 1 if a cache accepts a revoked session for longer than the staleness bound", async () => {
     // The proxy delays the authority's messages to one of the two SDK processes.
     proxy.delay(250);
     const child = start([authority.address, proxy.address], "--max-staleness", "50ms");
@@ -172,7 +172,7 @@ describe("coatcheck probe", () => {
   });
 });
 
-/** Expects what a scrape shows after at least one round within the bound. */
+/** Checks the probe's metrics after at least one round that stayed within the staleness bound. */
 function expectMetrics(text: string): void {
   const table = Object.values(PROBE_INSTRUMENTS).map(({ name, kind }) => [name, kind]);
   expect([...declared(text)].sort()).toEqual(table.sort());

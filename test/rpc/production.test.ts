@@ -29,7 +29,7 @@ async function start(env: Record<string, string> = {}): Promise<{ child: Child; 
   return { child, client };
 }
 
-/** The status that a call with an empty message ends with. */
+/** Calls a method with an empty message, and returns the name of the gRPC status. */
 async function statusOf(client: Client, path: string): Promise<string> {
   const options = { deadline: Date.now() + 20_000 };
   return await new Promise((resolve) => {
@@ -45,7 +45,7 @@ async function statusOf(client: Client, path: string): Promise<string> {
   });
 }
 
-/** The ports on which a process listens, from the kernel. */
+/** Returns the TCP ports on which a process listens, read from /proc. */
 function listeningPorts({ pid }: Child): number[] {
   const sockets = new Set(
     readdirSync(`/proc/${pid}/fd`).flatMap((descriptor) => {
@@ -69,7 +69,7 @@ function listeningPorts({ pid }: Child): number[] {
 
 const { listSessions } = SessionServiceService;
 
-describe("a process in production", () => {
+describe("an authority process with default settings", () => {
   it("serves neither reflection nor channelz", async () => {
     const { client } = await start();
 

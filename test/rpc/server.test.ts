@@ -30,8 +30,8 @@ afterEach(async () => {
   await Promise.all(open.splice(0).map((authority) => authority.close()));
 });
 
-describe("health", () => {
-  it("is SERVING from the first moment where the store answers", async () => {
+describe("the gRPC health service", () => {
+  it("reports SERVING immediately after start-up if the store is reachable", async () => {
     const { address } = await start();
 
     for (const name of [...READINESS, "liveness"]) {
@@ -39,7 +39,7 @@ describe("health", () => {
     }
   });
 
-  it("is NOT_SERVING while the store is away, SERVING again after; liveness stays (S-47)", async () => {
+  it("reports NOT_SERVING only while the store is unreachable, and keeps liveness SERVING (S-47)", async () => {
     let isAway = false;
     const { address } = await start({
       createStore: (options) => {
@@ -66,15 +66,15 @@ describe("health", () => {
     await eventually(async () => (await health(address, "")) === "SERVING");
   });
 
-  it("does not know other services", async () => {
+  it("returns NOT_FOUND for an unknown service name", async () => {
     const { address } = await start();
 
     await expect(health(address, "nosuch")).rejects.toMatchObject({ code: status.NOT_FOUND });
   });
 });
 
-describe("start", () => {
-  it("refuses any address but loopback for the memory store", async () => {
+describe("starting an authority", () => {
+  it("refuses to listen on a non-loopback address with the memory store", async () => {
     await expect(
       createAuthority({ listen: { host: "0.0.0.0", port: 0 }, dangerousPlaintext: true }),
     ).rejects.toThrow("with the memory store, only loopback addresses are allowed");
@@ -88,15 +88,15 @@ describe("start", () => {
     );
   });
 
-  it("refuses a policy out of bounds, and names policy and setting", async () => {
+  it("rejects a policy setting that is out of range, and names the policy and the setting", async () => {
     const policies = { mobile: { rotationGraceMs: 600_001 } };
 
     await expect(createAuthority({ policies })).rejects.toThrow(/"mobile": rotationGraceMs/);
   });
 });
 
-describe("drain", () => {
-  it("tells watchers to reconnect, ends them UNAVAILABLE, and leaves no watcher", async () => {
+describe("draining an authority", () => {
+  it("asks watchers to reconnect, and ends all their streams with UNAVAILABLE", async () => {
     const authority = await start({ drainReconnectMs: 50 });
     const watch = watchAll(authority.address);
     await eventually(() => watch.messages.length > 0);
@@ -111,7 +111,7 @@ describe("drain", () => {
     watch.close();
   });
 
-  it("answers calls in flight before it stops, and takes no new connection after", async () => {
+  it("completes calls in flight before it stops, and accepts no connection afterwards", async () => {
     let release: () => void = () => undefined;
     const held = new Promise<void>((resolve) => {
       release = resolve;
@@ -137,7 +137,7 @@ describe("drain", () => {
     late.close();
   });
 
-  it("ends although somebody watches health, which never ends by itself", async () => {
+  it("finishes even if a client has a health Watch stream open", async () => {
     const authority = await start({ drainReconnectMs: 10 });
     const client = new Client(authority.address, credentials.createInsecure());
     const ended = new Promise((resolve) => {
@@ -155,8 +155,8 @@ describe("drain", () => {
   });
 });
 
-describe("reflection", () => {
-  it("is off unless it is asked for (S-30)", async () => {
+describe("gRPC server reflection", () => {
+  it("is off by default (S-30)", async () => {
     const { address } = await start();
 
     await expect(reflect(address, { field: 7, text: "" })).rejects.toMatchObject({
@@ -175,7 +175,7 @@ describe("reflection", () => {
     expect(list.includes("grpc.health.v1.Health")).toBe(true);
   });
 
-  it("serves each file as buf wrote it, imports and optional included", async () => {
+  it("serves the descriptors that buf generated, including imports and optional fields", async () => {
     const { address } = await start({ reflection: true });
     const all = readFileSync(new URL("../../proto/descriptors.binpb", import.meta.url));
 
@@ -183,7 +183,8 @@ describe("reflection", () => {
 
     const healthFile = await reflect(address, { field: 4, text: "grpc.health.v1.Health" });
     expect(healthFile.includes("StatusesEntry")).toBe(true);
-    // The synthetic oneof is what "optional" is, and the first thing that goes missing.
+    // A proto3 `optional` field is encoded as a synthetic oneof, here `_expected_version`, which is
+    // easily lost when descriptors are converted.
     for (const part of ["_expected_version", "coatcheck/v1/revision.proto"]) {
       expect(reply.includes(part)).toBe(true);
       expect(all.includes(part)).toBe(true);
@@ -195,7 +196,7 @@ function same(bytes: Buffer): Buffer {
   return bytes;
 }
 
-/** Asks `grpc.health.v1.Health/Check`, spoken by hand: two fields are all there is to it. */
+/** Calls `grpc.health.v1.Health/Check`. Each message has one field, so it is coded by hand. */
 async function health(address: string, service: string): Promise<string> {
   const client = new Client(address, credentials.createInsecure());
   const request = Buffer.from(new BinaryWriter().uint32(10).string(service).finish());
@@ -213,7 +214,7 @@ async function health(address: string, service: string): Promise<string> {
   }
 }
 
-/** Asks the reflection service one question. */
+/** Sends one request to the reflection service, and returns the encoded response. */
 async function reflect(
   address: string,
   { field, text }: { field: number; text: string },

@@ -1,5 +1,5 @@
-// The terms of a new session: its policy, the life that its request asks for, and what the policy
-// asks of the login.
+// Tests the settings of a new session: its policy, the lifetime that the request asks for, and the
+// policy's requirements for authentication.
 
 import { randomUUID } from "node:crypto";
 
@@ -50,8 +50,8 @@ beforeEach(() => {
   subject = randomUUID();
 });
 
-describe("the policy of a session that logs in", () => {
-  it("is the one that the login names, with its deadlines and its binding", async () => {
+describe("the policy of an anonymous session after login", () => {
+  it("is the policy named in the login request, whose timeouts then apply", async () => {
     const before = await anonymous("guest");
 
     const { session } = await logIn(before, { policy: "remember-me" });
@@ -60,21 +60,21 @@ describe("the policy of a session that logs in", () => {
     expect(lifeOf(session)).toBe(30 * DAY_MS);
   });
 
-  it("is the one for logins where the anonymous session's policy has one", async () => {
+  it("is the login policy that the anonymous session's policy specifies, if the request names none", async () => {
     const { session } = await logIn(await anonymous("anonymous"));
 
     expect(session?.policy).toBe("default");
     expect(lifeOf(session)).toBe(12 * HOUR_MS);
   });
 
-  it("stays as it was where neither names one", async () => {
+  it("stays the same if neither the request nor the current policy names a login policy", async () => {
     const { session } = await logIn(await anonymous("guest"));
 
     expect(session?.policy).toBe("guest");
     expect(lifeOf(session)).toBe(5 * MINUTE_MS);
   });
 
-  it("has to be configured; if not, nothing has happened", async () => {
+  it("must be configured, or the login fails with UNKNOWN_POLICY and changes nothing", async () => {
     const token = await anonymous("guest");
 
     expect(await failure(logIn(token, { policy: "nosuch" }))).toMatchObject({
@@ -85,7 +85,7 @@ describe("the policy of a session that logs in", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("is part of what a repeat has to repeat", async () => {
+  it("must be the same in a retry with the same request id, as must the lifetime and the device", async () => {
     const token = await anonymous("guest");
     const first = await logIn(token, { policy: "web", requestId: "login" });
 
@@ -103,7 +103,7 @@ describe("the policy of a session that logs in", () => {
     }
   });
 
-  it("compares the device that the login came from", async () => {
+  it("enforces its IP binding against the address in the login request, not the earlier address", async () => {
     const token = await anonymous("anonymous", { device: device("phone", "198.51.100.1") });
     const fresh = { aal: 2, authenticatedAt: instant(Date.now()) };
 
@@ -126,7 +126,7 @@ describe("the policy of a session that logs in", () => {
     expect((await from("198.51.100.1")).outcome).toBe(ValidationOutcome.BINDING_MISMATCH);
   });
 
-  it("and the lifetime of a session that is bound already are not changed", async () => {
+  it("cannot be changed by a second login, and neither can the lifetime", async () => {
     const bound = await logIn(await anonymous("guest"), { policy: "web" });
     async function again(request: Partial<RotateSessionRequest>) {
       return await logIn(bound.token, request);
@@ -147,8 +147,8 @@ describe("the policy of a session that logs in", () => {
 describe.each([
   { at: "CreateSession", make: created },
   { at: "a login", make: loggedIn },
-])("the lifetime that is asked for at $at", ({ make }) => {
-  it("holds where it is shorter than the policy's", async () => {
+])("the lifetime requested in $at", ({ make }) => {
+  it("applies if it is shorter than the policy's timeouts", async () => {
     const session = await make({
       lifetime: lifetime({ idleTimeout: seconds(60), absoluteTimeout: seconds(600) }),
     });
@@ -157,7 +157,7 @@ describe.each([
     expect(idleTimeOf(session)).toBe(MINUTE_MS);
   });
 
-  it("makes no session live longer", async () => {
+  it("cannot extend a session beyond the policy's timeouts", async () => {
     const session = await make({
       lifetime: lifetime({
         ...{ idleTimeout: seconds(86_400), absoluteTimeout: seconds(86_400 * 90) },
@@ -169,12 +169,13 @@ describe.each([
     expect(idleTimeOf(session)).toBe(30 * MINUTE_MS);
   });
 
-  it("ends with the login at the identity provider", async () => {
+  it("ends the session no later than not_after, such as the expiry of an identity provider's login", async () => {
     const notAfter = instant(Date.now() + HOUR_MS);
 
     const session = await make({ lifetime: lifetime({ notAfter }) });
 
-    // Less the time that the calls took, and the second that the authority keeps for itself.
+    // The lifetime is one hour, minus the duration of the calls and the authority's 1 s allowance
+    // for creating the session.
     expect(lifeOf(session)).toBeLessThanOrEqual(HOUR_MS - 1000);
     expect(lifeOf(session)).toBeGreaterThan(HOUR_MS / 2);
   });
@@ -189,7 +190,7 @@ describe.each([
     expect(lifeOf(session)).toBe(30 * DAY_MS);
   });
 
-  it("is refused where no session could have it", async () => {
+  it("is rejected if not_after is in the past or a timeout is below one second", async () => {
     for (const [field, wrong] of [
       ["lifetime.not_after", lifetime({ notAfter: instant(Date.now() - 1) })],
       ["lifetime.idle_timeout", lifetime({ idleTimeout: { seconds: 0n, nanos: 999_999_999 } })],
@@ -203,7 +204,7 @@ describe.each([
   });
 });
 
-describe("a policy that asks for a strong and fresh login", () => {
+describe("a policy that requires a minimum AAL and a recent authentication", () => {
   const strong = { policy: "banking", aal: 2 };
 
   it.each([
@@ -226,7 +227,7 @@ describe("a policy that asks for a strong and fresh login", () => {
     }
   });
 
-  it("takes one that is fresh enough", async () => {
+  it("accepts a recent authentication with the required AAL", async () => {
     const login = { ...strong, authenticatedAt: instant(Date.now() - 2 * MINUTE_MS) };
 
     expect(await created(login)).toMatchObject({ policy: "banking", aal: 2 });
@@ -234,7 +235,7 @@ describe("a policy that asks for a strong and fresh login", () => {
   });
 });
 
-it("a device at its limit is refused by name", async () => {
+it("rejects a session beyond the per-device limit, and names max_sessions_per_device in the error", async () => {
   const login = { subject, policy: "single", device: device("laptop") };
   await api.create(login);
 
@@ -245,10 +246,10 @@ it("a device at its limit is refused by name", async () => {
   });
 });
 
-describe("an attribute whose name says that it is a secret (S-13)", () => {
+describe("an attribute whose name suggests a secret (S-13)", () => {
   const card = new Map([["payment/Card-Number", "4111111111111111"]]);
 
-  it("is refused at creation and update, by the denied name and without the value", async () => {
+  it("is rejected by create and update, with an error that gives the denied name but not the value", async () => {
     const { session } = await api.create({ subject });
     const sessionId = session?.sessionId ?? "";
 
@@ -263,7 +264,7 @@ describe("an attribute whose name says that it is a secret (S-13)", () => {
     }
   });
 
-  it("can be removed where an older version took it", async () => {
+  it("can be named in a removal, because an older version may have stored it", async () => {
     const { session } = await api.create({ subject });
 
     const update = api.update({ sessionId: session?.sessionId ?? "", remove: ["password"] });
@@ -272,7 +273,7 @@ describe("an attribute whose name says that it is a secret (S-13)", () => {
   });
 });
 
-it("all of that can be said with the SDK", async () => {
+it("lets the SDK set a policy and lifetime at creation and at login, and a device at login", async () => {
   const service = createService(authority.address);
   const visitor = await service.create({
     anonymous: true,
@@ -308,7 +309,7 @@ async function logIn(token: string, request: Partial<RotateSessionRequest> = {})
   return await api.rotate({ ...login, ...request, token });
 }
 
-/** The parts that both ways to a new session take. */
+/** The request fields that CreateSession and a login by RotateSession have in common. */
 type Terms = Pick<Partial<CreateSessionRequest>, "policy" | "lifetime" | "aal" | "authenticatedAt">;
 
 async function created(terms: Terms): Promise<Session | undefined> {

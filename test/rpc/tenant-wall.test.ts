@@ -7,8 +7,8 @@ import { createService } from "../../fixtures/services.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";
 
 /*
- * The wall of the SDK's tenant, and that of a user's page: whatever a client is handed, it
- * reaches no session of another tenant, and with a subject none of another subject.
+ * Tests isolation through the SDK. Whatever id or token a client is given, it cannot access another
+ * tenant's session. If the call names a subject, it cannot access another subject's session either.
  */
 
 let authority: Authority;
@@ -32,7 +32,7 @@ afterEach(async () => {
   await Promise.all([acme.close(), globex.close()]);
 });
 
-/** The outcome of a call, in a word. */
+/** Summarizes a call's result or error as a short string, such as "found" or "not-found". */
 async function told(call: Promise<object>): Promise<string> {
   try {
     const answer = await call;
@@ -43,8 +43,8 @@ async function told(call: Promise<object>): Promise<string> {
   }
 }
 
-describe("a client of another tenant", () => {
-  it("reads, changes, rotates and ends no session whose id or token it was handed", async () => {
+describe("an SDK client of another tenant", () => {
+  it("cannot read, update, rotate or revoke a session, even with its id or token", async () => {
     const { session, token } = await acme.create({ subject: "alice" });
     const { sessionId } = session;
 
@@ -63,7 +63,7 @@ describe("a client of another tenant", () => {
     expect((await acme.validate(token)).kind).toBe("valid");
   });
 
-  it("binds no anonymous session to a subject of its own", async () => {
+  it("cannot log one of its own users in to an anonymous session", async () => {
     const { token } = await acme.create({ anonymous: true });
 
     const stolen = globex.rotate(token, { trigger: "login", bindSubject: "mallory" });
@@ -72,7 +72,7 @@ describe("a client of another tenant", () => {
     expect((await acme.validate(token)).kind).toBe("valid");
   });
 
-  it("is not handed the result of the tenant's own call by repeating it", async () => {
+  it("cannot obtain the result of the owning tenant's call by reusing its request id", async () => {
     const { session, token } = await acme.create({ subject: "bob" });
     const { sessionId } = session;
     const update = { set: { theme: "dark" }, requestId: "update" };
@@ -90,8 +90,8 @@ describe("a client of another tenant", () => {
   });
 });
 
-describe("a page where users end their own sessions", () => {
-  it("shows, changes and ends no session of a stranger, whose id was put into the request", async () => {
+describe("the SDK's subject check, for pages on which users manage their own sessions", () => {
+  it("prevents reading, updating or revoking another user's session", async () => {
     const { session, token } = await acme.create({ subject: "carol" });
     const { sessionId } = session;
     const mallory = { subject: "mallory" };
@@ -109,7 +109,7 @@ describe("a page where users end their own sessions", () => {
     expect(await acme.validate(token)).toMatchObject({ kind: "invalid", outcome: "revoked" });
   });
 
-  it("refuses a subject that is missing, which would be no check at all", async () => {
+  it("rejects an undefined, null or empty subject instead of skipping the check", async () => {
     const { session, token } = await acme.create({ subject: "dave" });
     const { sessionId } = session;
     const missing = [{ subject: undefined }, { subject: null }, { subject: "" }] as never[];
@@ -122,7 +122,7 @@ describe("a page where users end their own sessions", () => {
     expect((await acme.validate(token)).kind).toBe("valid");
   });
 
-  it("tells an anonymous session from a subject's", async () => {
+  it("distinguishes an anonymous session from a logged-in user's session", async () => {
     const bound = (await acme.create({ subject: "erin" })).session.sessionId;
     const visitor = (await acme.create({ anonymous: true })).session.sessionId;
 
@@ -132,9 +132,9 @@ describe("a page where users end their own sessions", () => {
   });
 });
 
-describe("a creation without a subject", () => {
+describe("creating a session without a subject", () => {
   it.each([{ anonymous: false }, { subject: undefined }, { subject: "" }, { subject: null }])(
-    "logs nobody in: %j",
+    "throws InvalidArgumentError for the options %j",
     async (login) => {
       await expect(acme.create(login as never)).rejects.toMatchObject({
         name: "InvalidArgumentError",
@@ -143,7 +143,7 @@ describe("a creation without a subject", () => {
     },
   );
 
-  it("is anonymous with `anonymous: true`, which excludes a subject", async () => {
+  it("succeeds with `anonymous: true`, which cannot be combined with a subject", async () => {
     const { session } = await acme.create({ anonymous: true });
 
     expect(session.subject).toBe("");

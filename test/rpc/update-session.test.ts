@@ -11,7 +11,7 @@ withAuthority({}, (given) => {
 });
 
 describe("UpdateSession", () => {
-  it("takes a request id for another call where the same texts are set, not removed", async () => {
+  it("rejects a reused request id if the same strings are removed instead of set", async () => {
     const { session } = await api.create({ subject });
     const sessionId = session?.sessionId ?? "";
     await api.update({ sessionId, set: new Map([["remove", "a"]]), requestId: "r" });
@@ -21,7 +21,7 @@ describe("UpdateSession", () => {
     ).toMatchObject({ reason: "REQUEST_ID_REUSED" });
   });
 
-  it("sets and removes attributes and counts the version", async () => {
+  it("sets and removes attributes, and increments the version", async () => {
     const { session, revision } = await api.create({
       subject,
       attributes: new Map([
@@ -49,11 +49,11 @@ describe("UpdateSession", () => {
       ]),
     );
     expect(({} as Record<string, unknown>)["x"]).toBeUndefined();
-    // Other tests of this file may have used the partition.
+    // Compare with the revision at creation, because other tests may have used this partition.
     expect(updated.revision?.sequence).toBe((revision?.sequence ?? 0n) + 1n);
   });
 
-  it("writes nothing where nothing changes", async () => {
+  it("leaves the session and the log revision unchanged if the update changes no attribute", async () => {
     const { session, revision } = await api.create({ subject, attributes: new Map([["a", "1"]]) });
 
     const updated = await api.update({
@@ -82,7 +82,7 @@ describe("UpdateSession", () => {
     expect(refused.message).toContain("is now at version 1");
   });
 
-  it("makes every one of 64 concurrent changes", async () => {
+  it("applies all of 64 concurrent updates to one session", async () => {
     const { session } = await api.create({ subject });
     const sessionId = session?.sessionId ?? "";
     const keys = Array.from({ length: 64 }, (_, index) => `k${index}`);

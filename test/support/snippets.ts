@@ -7,7 +7,7 @@ import ts from "typescript";
 import { ROOT, startChild, type Child } from "../../fixtures/child.js";
 import type { SourceFile } from "./files.js";
 
-/** A program that a document tells its reader to paste. */
+/** A complete example program from the documentation. */
 export interface Snippet {
   /** The location of the snippet, as `path:line`. */
   readonly place: string;
@@ -25,8 +25,8 @@ export function snippetsOf({ path, text }: SourceFile): Snippet[] {
 }
 
 /**
- * A package in a temporary folder that depends on the workspaces, as a reader's would. Each
- * snippet is a module of it.
+ * A temporary npm package that holds one module per snippet. It imports the Coatcheck packages by
+ * name, as a user's project would.
  */
 export class SnippetPackage implements Disposable {
   readonly #folder = mkdtempSync(join(tmpdir(), "coatcheck-snippets-"));
@@ -38,7 +38,7 @@ export class SnippetPackage implements Disposable {
     writeFileSync(join(this.#folder, "package.json"), '{ "type": "module" }');
     this.#files = snippets.map(({ code }, index) => {
       const file = join(this.#folder, `snippet-${index}.ts`);
-      // Without it a snippet that imports nothing would be a script.
+      // The empty export makes TypeScript treat a snippet without imports as a module.
       writeFileSync(file, `${code}\nexport {};\n`);
       return file;
     });
@@ -53,7 +53,7 @@ export class SnippetPackage implements Disposable {
         ...compilerOptions,
         composite: false,
         noEmit: true,
-        // A snippet may declare a name that only the text around it uses.
+        // A snippet may declare a variable that only the surrounding prose refers to.
         noUnusedLocals: false,
         noUnusedParameters: false,
       },
@@ -70,7 +70,7 @@ export class SnippetPackage implements Disposable {
     });
   }
 
-  /** Starts a snippet as a process of its own. */
+  /** Runs a snippet in a child process. */
   start(index: number): Child {
     const child = startChild(this.#files[index] ?? `There is no snippet ${index}`);
     this.#children.push(child);

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { onNode } from "./frameworks/http.js";
 import { connect, openSite } from "./site.js";
 
-describe("an adapter", () => {
+describe("a web adapter", () => {
   it.for<[string, unknown]>([
     ["cookie.name", { cookie: { name: "session" } }],
     ["cookie.name", { cookie: { name: "__Host-a; Domain=example" } }],
@@ -25,7 +25,7 @@ describe("an adapter", () => {
   });
 
   it.for([{ minAAL: 2 }, { minAal: undefined }, { audienceClientIds: [] }])(
-    "rejects a rule that would check nothing: %o",
+    "rejects an access rule with a misspelt, undefined or empty option: %o",
     (rule) => {
       expect(() => coatcheck(connect("127.0.0.1:1")).require(rule as never)).toThrow(
         /^(Unknown option "minAAL"|Invalid (minAal|audienceClientIds): expected)/,
@@ -34,8 +34,8 @@ describe("an adapter", () => {
   );
 });
 
-describe("a cookie", () => {
-  it("has the name, SameSite and persistence that were chosen, and no other value than a token", async () => {
+describe("the session cookie", () => {
+  it("uses the configured name, SameSite and persistence, and accepts only a token as its value", async () => {
     const { sessions } = await openSite(onNode);
     const { token, session } = await sessions.create({ subject: "ada" });
     const cookies = new SessionCookies({
@@ -66,7 +66,7 @@ describe("a cookie", () => {
 });
 
 describe("a CSRF token", () => {
-  it("is good while its secret is listed", () => {
+  it("is valid only while the secret that signed it is configured", () => {
     const [old, next] = ["o".repeat(32), "n".repeat(32)];
     const issued = new CsrfTokens([old]).issue("id");
 

@@ -6,7 +6,7 @@ import { ShiftedClock } from "../support/shifted-clock.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, startApplication } from "./site.js";
 
-it("warns once of a service that may not rotate or exchange, though it has no logger", async () => {
+it("emits one process warning per operation if a service without a logger lacks the role to rotate or exchange tokens", async () => {
   const [reader, writer] = [newServiceKey(), newServiceKey()];
   const file = new ConfigurationOnDisk(
     callersSection([

@@ -7,7 +7,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { connect, FRAMEWORKS, openSite } from "./site.js";
 
 describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
-  it("makes no session that nobody asked for, and answers 401 where one is required", async () => {
+  it("creates no session implicitly, and responds with 401 on a route that requires one", async () => {
     const { browser } = await openSite(framework);
 
     expect(await browser.get("open")).toMatchObject({
@@ -18,7 +18,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(await browser.get("user")).toMatchObject({ is: "401 no-token", cookies: [] });
   });
 
-  it("sets a cookie that no script and no other site can use, beside the handler's (S-48)", async () => {
+  it("sets an HttpOnly, Secure, SameSite=Lax cookie at login, and keeps the handler's own cookies (S-48)", async () => {
     const { browser } = await openSite(framework);
 
     const { cookies, cacheControl } = await browser.logIn();
@@ -29,7 +29,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect([cacheControl, browser.cookie("theme")]).toEqual(["no-store", "dark"]);
   });
 
-  it("gives the handler the session, and shows no token to a log", async () => {
+  it("gives the handler the session, and hides the token if the handler logs that object", async () => {
     const { browser } = await openSite(framework, { clientId: "web" });
     await browser.logIn({ device: { name: "laptop" } });
     let logged = "";
@@ -46,7 +46,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     });
   });
 
-  it("takes the token from Authorization first, and then leaves the cookies alone", async () => {
+  it("prefers a token in the Authorization header to the cookie, and then leaves the cookie unchanged", async () => {
     const { browser, sessions } = await openSite(framework);
     await browser.logIn();
     const { token } = await sessions.create({ subject: "bob" });
@@ -80,7 +80,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     ).toBe("200 nobody");
   });
 
-  it("refuses what another service revoked, with its sentence, and clears the cookie", async () => {
+  it("rejects a session that another service revoked, returns the reason for the user, and clears the cookie", async () => {
     const { browser, authority } = await openSite(framework);
     await browser.logIn();
     await browser.get("user");
@@ -97,7 +97,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(browser.token).toBe("");
   });
 
-  it("tells of an expired session, and clears its cookie and a malformed one", async () => {
+  it("responds with 401 and clears the cookie if the session has expired or the cookie is malformed", async () => {
     const { browser, clock } = await openSite(framework);
     await browser.logIn();
     clock.shiftMs += 31 * 60_000;
@@ -111,7 +111,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
   });
 
   it.for([false, true])(
-    "clears an old cookie that was never imported, unless it is kept: %s",
+    "clears a previous store's cookie whose session was never imported, unless imported.keep is true (keep: %s)",
     async (keep) => {
       const { browser } = await openSite(framework, {
         imported: { name: "sid", idOf: String, keep },
@@ -124,7 +124,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     },
   );
 
-  it("answers 503 and keeps the cookie where nobody can say", async () => {
+  it("responds with 503 and keeps the cookie if the authority is unreachable", async () => {
     const { browser, authority, clock } = await openSite(framework);
     await browser.logIn();
     const away = { is: "503 unavailable", retryAfter: "1", cookies: [] };
@@ -143,7 +143,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect((await browser.get("open", { headers: { cookie: "" } })).is).toBe("200 nobody");
   });
 
-  it("serves routes that need no session in an outage, where asked", async () => {
+  it("serves routes that need no session during an outage if whenUnavailable is continue", async () => {
     const { browser, sessions } = await openSite(framework, { whenUnavailable: "continue" });
     await browser.logIn();
     await sessions.close();
@@ -152,7 +152,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(await browser.get("user")).toMatchObject({ is: "503 unavailable", cookies: [] });
   });
 
-  it("starts one anonymous session where asked, whose attributes move with a login", async () => {
+  it("creates one anonymous session for concurrent ensure() calls, and keeps its attributes at login", async () => {
     const { browser } = await openSite(framework);
     const started = await browser.post(async (c) => {
       const [one, other] = await Promise.all([c.ensure(), c.ensure()]);
@@ -172,7 +172,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(await planted.post((c) => c.ensure())).toMatchObject({ is: "401 rotated", cookies: [] });
   });
 
-  it("ends the session of the user before at a login, and keeps the cookie on rotated", async () => {
+  it("ends the previous user's session at login, and sends no cookie to a request with the replaced token", async () => {
     const { browser } = await openSite(framework);
     await browser.logIn();
     await browser.post((c) => c.update({ set: { cart: "hat" } }));
@@ -189,7 +189,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(await underWay.get("user")).toMatchObject({ is: "401 rotated", cookies: [] });
   });
 
-  it("answers 403 until a step-up, which replaces the cookie", async () => {
+  it("responds with 403 until the user reauthenticates at a higher AAL, which replaces the cookie", async () => {
     const { browser, clock } = await openSite(framework);
     await browser.logIn({ aal: 1 });
     const before = browser.copy();
@@ -211,7 +211,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     });
   });
 
-  it("refuses a stolen cookie on another device, and does not follow it", async () => {
+  it("rejects a device-bound cookie from another device, and aborts follow() for that request", async () => {
     let deviceId = "laptop";
     const { browser } = await openSite(framework, {
       binding: () => ({ deviceId, ipAddress: "192.0.2.1", userAgent: "a browser" }),
@@ -228,7 +228,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect((await browser.get("user")).is).toBe("401 binding-mismatch");
   });
 
-  it("delivers the cookie of a handler that fails, or is refused", async () => {
+  it("still sends a new cookie if the handler then throws or fails require()", async () => {
     const { browser } = await openSite(framework);
 
     const failed = await browser.post(async (c) => {
@@ -244,7 +244,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect((await browser.get("user")).is).toBe("200 ada");
   });
 
-  it("changes no token once the response has begun", async () => {
+  it("rejects rotate() and login() after the response headers have been sent", async () => {
     const { browser } = await openSite(framework);
     await browser.logIn();
     let late: RequestSession | undefined;
@@ -258,7 +258,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect((await browser.get("user")).is).toBe("200 ada");
   });
 
-  it("lets no slow request use or revive a session that ended meanwhile", async () => {
+  it("rejects update() and require() if the session was revoked during the request", async () => {
     const { browser, sessions } = await openSite(framework);
     await browser.logIn();
 
@@ -271,7 +271,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(slow.is).toBe("401 revoked");
   });
 
-  it("recovers a session that idled out, by a cookie that only one path gets", async () => {
+  it("recovers a session after an idle timeout, with a recovery cookie restricted to one path", async () => {
     const path = "/session/recover";
     const { browser, clock } = await openSite(framework, { cookie: { recoveryPath: path } });
     await browser.logIn({ policy: "recoverable" });
@@ -284,7 +284,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(browser.cookie("__Secure-session-recovery", path)).toBe("");
   });
 
-  it("ends a stream with its session, and stops following one that hung up", async () => {
+  it("ends a streaming response when its session is revoked, and stops following the session if the client disconnects", async () => {
     const { browser, sessions, authority } = await openSite(framework);
     await browser.logIn();
     const left = await browser.begin("feed");
@@ -298,7 +298,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(await feed.body).toBe("open");
   });
 
-  it("runs no handler for a tenant that the client does not have", async () => {
+  it("responds with 500 if the request's tenant is not configured in the SDK client", async () => {
     const { browser } = await openSite(framework, { tenantId: () => "globex" });
 
     expect((await browser.get("open")).is).toBe("500");

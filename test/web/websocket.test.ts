@@ -9,7 +9,7 @@ import { serve } from "./frameworks/framework.js";
 import { onNode } from "./frameworks/http.js";
 import { connect, openSite } from "./site.js";
 
-it("opens a WebSocket for a user's own page alone, and ends it at a logout elsewhere (S-61)", async () => {
+it("accepts a WebSocket only from a logged-in user on the same origin, and closes it on a logout through another service (S-61)", async () => {
   const { browser, authority } = await openSite(onNode);
   const auth = coatcheck(connect(authority.address));
   const sockets = new WebSocketServer({ noServer: true });
@@ -46,7 +46,7 @@ it("opens a WebSocket for a user's own page alone, and ends it at a logout elsew
   expect((await closed)[0]).toBe(4001);
 });
 
-it("answers a handshake for an unknown tenant, where a rejection would end the process", async () => {
+it("responds with 500 to a WebSocket handshake for an unknown tenant, instead of rejecting the upgrade() promise", async () => {
   const warnings: string[] = [];
   const auth = coatcheck(connect("127.0.0.1:1"), {
     tenantId: ({ headers }) => headers.host ?? "",
