@@ -1,7 +1,7 @@
 import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
-/** Hands out the ended sessions that have waited longest. */
+/** Returns the next batch of ended sessions to write to the archive, oldest first. */
 export function exportArchive(
   partition: MemoryPartition,
   step: ArchiveStep,

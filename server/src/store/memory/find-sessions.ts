@@ -5,12 +5,12 @@ import { STEP_SESSIONS } from "../in-steps.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
 
-/** The most sessions that one step passes over. */
+/** The maximum number of sessions that one step skips because of their tenant or state. */
 const PASSED_MAX = 500;
 
 /**
- * Looks at some sessions of a partition for those that match, in the order of their creation. A
- * place is the generation and the number of the last session that was looked at.
+ * Runs one step of a search through a partition's sessions, in order of creation. The cursor
+ * (`after` and `next`) holds the generation and the number of the last session that was scanned.
  */
 export function findSessions(
   partition: MemoryPartition,

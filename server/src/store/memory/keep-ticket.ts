@@ -1,7 +1,10 @@
 import type { ImportMappingCommand } from "../commands/keep-ticket.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
-/** Reads an import mapping, writes one that is missing, and keeps it for longer. */
+/**
+ * Returns the session id of an import mapping. If `keepMs` is set, it also creates a missing
+ * mapping to `sessionId`, and retains the mapping for at least that long.
+ */
 export function keepTicket(
   partition: MemoryPartition,
   { ticket, keepMs, sessionId }: ImportMappingCommand,

@@ -3,8 +3,8 @@ import type { ListPage, ListQuery } from "../commands/list-sessions.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
 /**
- * Reads one page of a subject's live sessions. It looks at no more ids than it may
- * return, so a page is short where sessions have ended.
+ * Reads one page of a subject's live sessions. It scans at most `limit` ids, so the page is shorter
+ * if some of those sessions have ended.
  */
 export function listSessions(partition: MemoryPartition, query: ListQuery): ListPage {
   const nowMs = partition.now();

@@ -2,7 +2,7 @@ import { AUDIT_STREAMS } from "../audit-trail.js";
 import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-measure.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
-/** Counts what a partition holds, for the metrics. */
+/** Collects a partition's sizes and counters for the metrics. */
 export function measurePartition(partition: MemoryPartition): PartitionSize {
   const { statistics } = partition;
   const nowMs = partition.now();

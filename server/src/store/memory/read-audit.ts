@@ -6,7 +6,7 @@ export function readAudit(partition: MemoryPartition, query: AuditQuery): AuditP
   return partition.audit.read(query);
 }
 
-/** Hands out the oldest entries that were not written out yet. */
+/** Returns the oldest audit entries that have not been exported yet. */
 export function exportAudit(partition: MemoryPartition, step: ExportStep): ExportBatch | undefined {
   return partition.audit.export(step, partition.now());
 }

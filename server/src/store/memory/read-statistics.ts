@@ -2,7 +2,7 @@ import { keyDigest } from "../../session/partition.js";
 import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
-/** Reads the counts of some days. */
+/** Reads the session counts and daily statistics of a tenant, or of all if `tenantId` is empty. */
 export function readStatistics(
   { counts, statistics }: MemoryPartition,
   query: StatisticsQuery,

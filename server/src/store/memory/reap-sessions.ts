@@ -4,9 +4,9 @@ import { isRecoverable, type MemoryRecord, retainedUntilMs } from "./partition/m
 import { retainedForChainMs } from "./partition/recovery.js";
 
 /**
- * Looks at the sessions whose appointment has come, at most `limit`, deletes those
- * whose retention is over and reschedules the others. Returns how many it looked at, or how
- * many entries of the audit trail it dropped, if those are more.
+ * Checks at most `limit` sessions that are due in the reaper's queue, deletes those whose retention
+ * has ended, and reschedules the others. Returns the number of sessions checked or the number of
+ * expired audit entries dropped, whichever is larger.
  */
 export function reapSessions(partition: MemoryPartition, limit: number): number {
   const nowMs = partition.now();

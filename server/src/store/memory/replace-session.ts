@@ -4,8 +4,9 @@ import type { ReplaceCommand, ReplaceResult } from "../commands/replace-session.
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
 /**
- * Ends a live session because another took over. The same successor may say so
- * again; a second one may not, so that one anonymous session becomes one login.
+ * Ends a live session because a successor replaces it. A retry with the same successor succeeds. A
+ * different successor is refused, so that an anonymous session can become only one logged-in
+ * session.
  */
 export function replaceSession(partition: MemoryPartition, command: ReplaceCommand): ReplaceResult {
   const nowMs = partition.now();

@@ -1,7 +1,7 @@
 import type { RewriteCommand, RewriteResult } from "../commands/rewrite-session.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
-/** Replaces the bytes of a session's facts and history under a version check. */
+/** Replaces a session's stored data and history, if its version equals `expectedVersion`. */
 export function rewriteSession(partition: MemoryPartition, command: RewriteCommand): RewriteResult {
   const record = partition.records.get(command.sessionId);
   if (record?.version !== command.expectedVersion) return "overtaken";

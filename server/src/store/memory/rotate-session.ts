@@ -7,7 +7,7 @@ import type { RotateCommand, RotateResult } from "../commands/rotate-session.js"
 import { type MemoryPartition, whose } from "./partition/memory-partition.js";
 import { type HandOut, isForeign, type MemoryRecord } from "./partition/memory-record.js";
 
-/** A rotation of a session that is there, at an instant. */
+/** The context of a rotation whose session record exists. */
 interface Rotation {
   readonly partition: MemoryPartition;
   readonly record: MemoryRecord;
@@ -15,7 +15,7 @@ interface Rotation {
   readonly nowMs: number;
 }
 
-/** Installs a successor token, or hands out the one that was installed. */
+/** Rotates a session's token. A retry gets the successor that the first attempt installed. */
 export function rotateSession(partition: MemoryPartition, command: RotateCommand): RotateResult {
   const nowMs = partition.now();
   const record = partition.records.get(command.sessionId);
@@ -94,7 +94,10 @@ function install(rotation: Rotation): RotateResult {
   return hand(rotation, handOut);
 }
 
-/** Hands out a successor, with the rest of the presented token's grace. */
+/**
+ * Builds the result of a successful rotation, which includes the remaining grace period of the
+ * presented token.
+ */
 function hand(
   { partition, record, command, nowMs }: Rotation,
   { nonce, successorDigest, revision }: HandOut,
@@ -110,7 +113,7 @@ function hand(
   };
 }
 
-/** Ends the session: a token that comes back long after it was replaced has been in other hands. */
+/** Revokes the session, because a token that is presented long after its rotation may be stolen. */
 function revokeForReuse({ partition, record, command, nowMs }: Rotation): RotateResult {
   const end = {
     reason: "token-reuse",

@@ -3,8 +3,8 @@ import { runningIncident } from "./partition/held-incident.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 
 /**
- * Sets the incident mode, or ends it, unless a call of a higher rank was here. The
- * result's rank says which.
+ * Sets or ends the incident mode, unless the partition has already applied a call of the same or a
+ * higher rank. The result has the rank of the call that is in effect.
  */
 export function setIncident(
   partition: MemoryPartition,

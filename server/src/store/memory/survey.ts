@@ -4,10 +4,13 @@ import type { MemoryPartition } from "./partition/memory-partition.js";
 import { isRecoverable, type MemoryRecord, type RecordedEnd } from "./partition/memory-record.js";
 import { WAITING_FROM } from "./partition/subject-index.js";
 
-/** The most sessions that are looked at where one more fits whatever lives. */
+/**
+ * The maximum number of sessions to scan if the subject is below its session limit and no
+ * per-device limit applies.
+ */
 const SCAN_MAX = 60;
 
-/** The creation that the sessions are looked at for. */
+/** The session creation for which the subject's existing sessions are scanned. */
 interface Creation {
   readonly partition: MemoryPartition;
   readonly command: Pick<CreateCommand, "device">;
@@ -15,29 +18,46 @@ interface Creation {
   readonly nowMs: number;
 }
 
-/** A session that no longer lives, and whether it goes for good or can be recovered. */
+/**
+ * An ended session that the scan found. `until` is "recovered" if it can still be recovered, and
+ * "gone" otherwise.
+ */
 interface Dead {
   readonly record: MemoryRecord;
   readonly ended: RecordedEnd;
   readonly until: "gone" | "recovered";
 }
 
-/** The oldest of a subject's sessions. */
+/** The result of scanning a subject's oldest sessions. */
 interface Survey {
-  /** Oldest first. */
+  /** The live sessions that the scan found, oldest first. */
   readonly live: readonly MemoryRecord[];
-  /** The live ones on the new session's device, where that has a limit and none are behind. */
+  /**
+   * The live sessions on the new session's device. Empty unless a per-device limit applies and
+   * `isWhole` is true.
+   */
   readonly onDevice: readonly MemoryRecord[];
   readonly dead: readonly Dead[];
-  /** The ids in the index that are not known to wait for a recovery. */
+  /**
+   * The number of ids in the subject's index that are not marked as recovered or waiting for
+   * recovery.
+   */
   readonly counted: number;
-  /** True if one more fits whatever lives: some were looked at only to clear away the dead. */
+  /**
+   * True if the new session is within the subject's limit even if every counted session is live.
+   */
   readonly hasRoom: boolean;
-  /** True if none has to go but these. */
+  /**
+   * True if no unscanned session can need eviction, because `hasRoom` is true or the scan covered
+   * every counted session.
+   */
   readonly isWhole: boolean;
 }
 
-/** Looks at as many of a subject's oldest sessions as may live, and a few more. */
+/**
+ * Scans a subject's oldest sessions, to enforce the session limits on a creation. The number
+ * scanned is bounded by `max + STEP_MAX` or by `SCAN_MAX`.
+ */
 export function surveyOldest(
   { partition, command, subjectKey, nowMs }: Creation,
   { max, device }: { readonly max: number; readonly device: SessionLimit },
@@ -65,7 +85,10 @@ export function surveyOldest(
   return { live, onDevice, dead, counted, hasRoom, isWhole };
 }
 
-/** Clears away what does not live, so that no later creation meets it. */
+/**
+ * Records the end of the ended sessions that a scan found, or marks them as waiting for recovery,
+ * so that later creations do not scan them again. Handles at most `STEP_MAX` of each kind.
+ */
 export function removeDead(partition: MemoryPartition, { dead }: Survey): void {
   for (const until of ["gone", "recovered"] as const) {
     for (const each of dead.filter((one) => one.until === until).slice(0, STEP_MAX)) {

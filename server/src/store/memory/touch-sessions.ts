@@ -5,8 +5,8 @@ import type { MemoryPartition } from "./partition/memory-partition.js";
 import { isForeign, type MemoryRecord, recordUse } from "./partition/memory-record.js";
 
 /**
- * Records uses that a cache answered some time ago. A session that has died
- * since stays dead: the use would have been answered differently today.
+ * Records touches for earlier cache hits. A touch does not revive a session that has ended since
+ * the cache hit.
  */
 export function touchSessions(
   partition: MemoryPartition,

@@ -3,7 +3,7 @@ import type { UpdateCommand, UpdateResult } from "../commands/update-session.js"
 import { type MemoryPartition, whose } from "./partition/memory-partition.js";
 import { isForeign } from "./partition/memory-record.js";
 
-/** Replaces the facts of a live session under a version check. */
+/** Replaces the data of a live session, if its version equals `expectedVersion`. */
 export function updateSession(partition: MemoryPartition, command: UpdateCommand): UpdateResult {
   const nowMs = partition.now();
   const record = partition.records.get(command.sessionId);

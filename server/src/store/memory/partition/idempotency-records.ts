@@ -6,10 +6,13 @@ import {
 } from "../../commands/request.js";
 import type { DeviceProgress } from "../../commands/revoke-device.js";
 
-/** The time for which a mutation can be repeated, in ms. */
+/** How long a retry of a mutation returns the original result, in ms. */
 const REQUEST_TTL_MS = 600_000;
 
-/** The result of a mutation, as far as it is needed to hand it out again. No facts, no secrets. */
+/**
+ * The parts of a mutation's result that are needed to respond to a retry. They include no session
+ * data and no secrets.
+ */
 export type Remembered =
   | {
       readonly kind: "create";
@@ -25,7 +28,7 @@ export type Remembered =
       readonly successorDigest: string;
       readonly revision: Revision;
     }
-  /** A creation that has begun to end all sessions of its subject. */
+  /** Marks a creation that has started to evict all sessions of its subject. */
   | { readonly kind: "evict-all" }
   | { readonly kind: "claim"; readonly sessionId: string }
   | { readonly kind: "update"; readonly revision: Revision }
@@ -44,9 +47,9 @@ interface Entry {
 }
 
 /**
- * The results of one partition's mutations by request. All live equally long and
- * the partition's time never goes back, so the oldest entries are the first to
- * expire, and above `entriesMax` the first to be forgotten early.
+ * The results of one partition's mutations, by request key, for idempotent retries. All records
+ * have the same TTL and the partition's time never goes back, so insertion order is expiry order.
+ * Above `entriesMax`, the oldest records are dropped before they expire.
  */
 export class IdempotencyRecords {
   readonly #entries = new Map<string, Entry>();
@@ -61,7 +64,10 @@ export class IdempotencyRecords {
     return nowMs < (this.#entries.get(key)?.expiresAtMs ?? -Infinity);
   }
 
-  /** Finds the result of a request; undefined where the request is new. */
+  /**
+   * Returns the stored result of a request, or undefined if there is none. Returns
+   * `REQUEST_ID_REUSED` if the same request id was used with different arguments.
+   */
   recall(
     request: RequestRecord | undefined,
     nowMs: number,
@@ -73,7 +79,7 @@ export class IdempotencyRecords {
     return entry.argumentsDigest === request.argumentsDigest ? entry.result : REQUEST_ID_REUSED;
   }
 
-  /** Keeps the result of a request; that of a later batch of the same request replaces it. */
+  /** Stores the result of a request. A later batch of the same request replaces that result. */
   remember(request: RequestRecord | undefined, result: Remembered, nowMs: number): void {
     if (request === undefined) {
       return;
@@ -87,7 +93,7 @@ export class IdempotencyRecords {
     this.forgetExpired(nowMs);
   }
 
-  /** Drops the requests that can no longer be repeated. */
+  /** Drops the expired records, and the oldest records above `entriesMax`. */
   forgetExpired(nowMs: number): void {
     for (const [key, entry] of this.#entries) {
       if (nowMs < entry.expiresAtMs && this.#entries.size <= this.#entriesMax) {

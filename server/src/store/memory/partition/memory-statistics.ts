@@ -13,7 +13,10 @@ import {
 import type { MemoryRecord, RecordedEnd } from "./memory-record.js";
 import type { TenantCounts } from "./tenant-counts.js";
 
-/** The subjects that the memory store tells apart in one partition on one day: it keeps each. */
+/**
+ * The maximum number of distinct subjects counted per partition and day. The limit is needed
+ * because the memory store keeps every subject's key in a set.
+ */
 const DAY_SUBJECTS_MAX = 10_000;
 
 interface Tally {
@@ -22,12 +25,12 @@ interface Tally {
 }
 
 interface Day {
-  /** By the key of a tenant; the empty one is all together. */
+  /** The tallies by tenant key. The empty key holds the total of all tenants. */
   readonly tallies: Map<string, Tally>;
   isCrowded: boolean;
 }
 
-/** A thing to count, after the number of its tenant's sessions has moved by `change`. */
+/** An event to count. The tenant's session count has already changed by `change`. */
 interface Happening {
   readonly tenantKey: string;
   readonly counts: Counts;
@@ -35,7 +38,10 @@ interface Happening {
   readonly subjectKey?: string | undefined;
 }
 
-/** The counts of one partition, by day and since its beginning. Its twin is lib/statistics.lua. */
+/**
+ * The statistics of one partition, per day and in total. `lua/lib/statistics.lua` is the Redis
+ * equivalent.
+ */
 export class MemoryStatistics {
   readonly lasted = new Map(["lasted", ...LASTED_BUCKETS].map((name) => [name, 0]));
   peak = 0;
@@ -54,12 +60,15 @@ export class MemoryStatistics {
     this.#count({ tenantKey, subjectKey, counts: new Map([["created", 1]]), change: 1 }, nowMs);
   }
 
-  /** Counts a creation that a limit of sessions refused. */
+  /** Counts a creation that was rejected by a session limit. */
   countRejection(tenantKey: string, nowMs: number): void {
     this.#count({ tenantKey, counts: new Map([["rejected", 1]]), change: 0 }, nowMs);
   }
 
-  /** Counts an end. A session that was replaced goes on in another, so its duration says nothing. */
+  /**
+   * Counts the end of a session. The duration of a replaced session is not counted, because the
+   * user continues in its successor.
+   */
   countEnd(record: MemoryRecord, { outcome, end, revision }: RecordedEnd, nowMs: number): void {
     const counts = new Map<string, number>();
     if (end.reason !== "replaced") {
@@ -72,7 +81,7 @@ export class MemoryStatistics {
     this.#count({ tenantKey: record.tenantKey, counts, change: -1 }, nowMs);
   }
 
-  /** Reads some days of a tenant, or with the empty key of all. */
+  /** Reads one tenant's statistics for a range of days. The empty key selects all tenants. */
   read(
     key: string,
     { firstDay, days }: StatisticsQuery,

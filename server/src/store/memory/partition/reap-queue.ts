@@ -4,37 +4,37 @@ interface Appointment {
 }
 
 /**
- * Session ids by the instant at which the reaper looks at them next, and by the id where
- * instants are the same, as in Redis: a binary heap, because sessions end in another order than
- * they are added. It knows the place of each id, so that an id has one appointment however often
- * it is rescheduled.
+ * A priority queue of session ids, ordered by the time at which the reaper next checks them. Ties
+ * are ordered by id, as in Redis. It is a binary heap, because sessions do not end in the order in
+ * which they are added. It tracks each id's heap index, so that rescheduling an id replaces its
+ * entry.
  */
 export class ReapQueue {
   readonly #heap: Appointment[] = [];
   readonly #indexOf = new Map<string, number>();
 
   /**
-   * The number of ids that have an appointment.
+   * The number of scheduled ids.
    *
-   * @internal A test sees by it that none is kept for nothing.
+   * @internal Tests use it to check that the queue leaks no entries.
    */
   get size(): number {
     return this.#heap.length;
   }
 
-  /** The first appointment; Infinity where there is none. */
+  /** The earliest scheduled time, or Infinity if the queue is empty. */
   get firstAtMs(): number {
     return this.#heap[0]?.atMs ?? Infinity;
   }
 
-  /** Sets the appointment of an id, in place of any it had. */
+  /** Schedules an id for `atMs`, replacing any time that it was scheduled for. */
   set(sessionId: string, atMs: number): void {
     this.delete(sessionId);
     this.#place({ sessionId, atMs }, this.#heap.length);
     this.#rise(this.#heap.length - 1);
   }
 
-  /** Removes an id; one that is not there is ignored. */
+  /** Removes an id. Does nothing if the id is not in the queue. */
   delete(sessionId: string): void {
     const index = this.#indexOf.get(sessionId);
     if (index === undefined) {
@@ -49,7 +49,7 @@ export class ReapQueue {
     }
   }
 
-  /** Finds the first id whose appointment is at or before `nowMs`. */
+  /** Returns the earliest id that is due at `nowMs`, or undefined if none is due. */
   firstDue(nowMs: number): string | undefined {
     const first = this.#heap[0];
     return first !== undefined && first.atMs <= nowMs ? first.sessionId : undefined;

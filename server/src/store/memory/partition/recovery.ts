@@ -7,15 +7,16 @@ import { isForeign, isRecoverable, type MemoryRecord, retainedUntilMs } from "./
 import { RECOVERED_FROM } from "./subject-index.js";
 
 /*
- * Recovery: a session that ended by idleness goes on as a new one. `lua/lib/recovery.lua` is the
- * twin, and gives the reasons.
+ * Recovery continues a session that expired through inactivity as a new session.
+ * `lua/lib/recovery.lua` is the Redis equivalent, and explains the design.
  */
 
 type Unrecoverable = Extract<CreateResult, { kind: "unrecoverable" }>;
 
 /**
- * Finds the session that a creation recovers, or the reason that it cannot be. A token that was
- * spent and comes back late ends what it bought.
+ * Finds the session that a creation recovers, or the reason why it cannot be recovered. Returns
+ * undefined if the creation is not a recovery. If a used recovery token is presented again after
+ * the reuse tolerance, this revokes the latest session that was recovered from that session.
  */
 export function findRecoverable(
   partition: MemoryPartition,
@@ -61,7 +62,7 @@ function refuse(outcome: ValidationOutcome, end?: SessionEnd): Unrecoverable {
   return { kind: "unrecoverable", outcome, end, revision: undefined };
 }
 
-/** True if a session has ended by an event: a revocation, or another session that took over. */
+/** True if a session was revoked or replaced by another session, as opposed to live or expired. */
 export function isRevoked(
   partition: MemoryPartition,
   record: MemoryRecord,
@@ -72,8 +73,9 @@ export function isRevoked(
 }
 
 /**
- * Gives a new session what it keeps of the one that it recovers. A recovery proves nothing, so
- * nothing becomes younger by it, and no cutoff misses it.
+ * Copies the creation time, issue revisions and authentication time of the `recovered` session to
+ * the new one, and caps its absolute deadline. A recovery is not an authentication, so it must not
+ * make a session look newer or let it escape a cutoff.
  */
 export function inherit(latest: MemoryRecord, recovered: MemoryRecord): MemoryRecord {
   return {
@@ -86,7 +88,7 @@ export function inherit(latest: MemoryRecord, recovered: MemoryRecord): MemoryRe
   };
 }
 
-/** Notes that a session, which has its end, was recovered as another one. */
+/** Records that the ended session `record` was recovered as the session `latest`. */
 export function handOver(
   partition: MemoryPartition,
   record: MemoryRecord,
@@ -98,7 +100,10 @@ export function handOver(
   partition.reindex(record, RECOVERED_FROM);
 }
 
-/** Finds the session that goes on for one that was recovered. Any other session is returned as is. */
+/**
+ * Returns the latest session in the recovery chain of `record`. Returns `record` itself if it was
+ * never recovered, or if the latest session's record was deleted.
+ */
 export function findLatestRecovered(
   partition: MemoryPartition,
   record: MemoryRecord,
@@ -106,15 +111,16 @@ export function findLatestRecovered(
   return partition.records.get(latestRecoveredIdOf(partition, record)) ?? record;
 }
 
-/** Returns the id of the latest recovered session, also where its record is gone. */
+/** Returns the id of the latest session in a recovery chain, even if its record was deleted. */
 export function latestRecoveredIdOf({ records }: MemoryPartition, record: MemoryRecord): string {
   const { latestRecoveredId } = records.get(record.chainId ?? "") ?? record;
   return latestRecoveredId ?? record.sessionId;
 }
 
 /**
- * Computes the instant at which to look again at a session that is kept for its latest recovered
- * session; undefined where it has none, or that one's retention is over too.
+ * Returns the time at which the reaper next checks a record that is retained only because it leads
+ * to a later recovered session. Returns undefined if there is no such session, or if that session's
+ * retention has ended too.
  */
 export function retainedForChainMs(
   partition: MemoryPartition,

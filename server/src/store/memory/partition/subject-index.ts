@@ -1,26 +1,29 @@
 import type { ListCursor } from "../../commands/list-sessions.js";
 
 /**
- * The place in an index from which on sessions wait that can be recovered: each at this and its
- * creation, in ms. `lua/lib/index.lua` gives the reason.
+ * The offset that is added to the creation time (in ms) of an expired, recoverable session, to sort
+ * it after the live sessions in the index. `lua/lib/index.lua` explains why.
  */
 export const WAITING_FROM = 1e15;
 
-/** The place from which on sessions are that were recovered, for those who walk over all. */
+/**
+ * The offset for sessions that were already recovered. They sort last, and stay in the index so
+ * that a scan of all the subject's sessions finds them.
+ */
 export const RECOVERED_FROM = 2e15;
 
-/** A session as its index knows it. */
+/** The fields of a session that determine its position in the index. */
 interface Indexed {
   readonly sessionId: string;
   readonly createdAtMs: number;
-  /** 0, or `WAITING_FROM` or `RECOVERED_FROM`. */
+  /** The offset that is added to the creation time: 0, `WAITING_FROM` or `RECOVERED_FROM`. */
   readonly indexedFrom: number;
 }
 
 /**
- * One subject's session ids in the order of creation, then of id, after them those that wait to
- * be recovered, and last those that were. An id leaves it only when its record is deleted or its
- * end is written.
+ * One subject's session ids, ordered by creation time and then by id. Sessions that are marked as
+ * waiting for recovery sort after the others, and recovered sessions sort last. An id is removed
+ * only when its record is deleted or its end is recorded.
  */
 export class SubjectIndex {
   readonly #entries: ListCursor[] = [];
@@ -30,12 +33,12 @@ export class SubjectIndex {
     return this.#entries.length;
   }
 
-  /** The number of ids of sessions that do not go on as others. */
+  /** The number of ids, excluding sessions that were already recovered. */
   get unrecovered(): number {
     return this.#indexFrom({ createdAtMs: RECOVERED_FROM, sessionId: "" });
   }
 
-  /** The number of ids that are not known to wait. */
+  /** The number of ids, excluding sessions that are marked as recovered or waiting for recovery. */
   get walkable(): number {
     return this.#indexFrom({ createdAtMs: WAITING_FROM, sessionId: "" });
   }
@@ -46,7 +49,7 @@ export class SubjectIndex {
     this.#entries.splice(this.#indexFrom(entry), 0, entry);
   }
 
-  /** Removes an id; one that is not there is ignored. */
+  /** Removes an id. Does nothing if the id is not in the index. */
   remove(session: Indexed): void {
     const entry = listCursorOf(session);
     const index = this.#indexFrom(entry);
@@ -55,7 +58,7 @@ export class SubjectIndex {
     }
   }
 
-  /** Reads at most `limit` entries after a place, oldest first. */
+  /** Reads at most `limit` entries after a cursor, in index order. */
   after(cursor: ListCursor | undefined, limit: number): readonly ListCursor[] {
     const from = cursor === undefined ? 0 : this.#indexFrom(cursor);
     const isAtCursor = cursor !== undefined && this.#entries[from]?.sessionId === cursor.sessionId;
@@ -63,12 +66,12 @@ export class SubjectIndex {
     return this.#entries.slice(first, first + limit);
   }
 
-  /** Reads at most `limit` entries that are not known to wait, oldest first. */
+  /** Reads the oldest `limit` entries that are not marked as recovered or waiting for recovery. */
   oldestWalkable(limit: number): readonly ListCursor[] {
     return this.#entries.slice(0, Math.min(limit, this.walkable));
   }
 
-  /** Finds the first entry at or after a place. */
+  /** Returns the array index of the first entry at or after a cursor. */
   #indexFrom(place: ListCursor): number {
     let low = 0;
     let high = this.#entries.length;

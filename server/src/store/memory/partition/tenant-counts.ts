@@ -1,24 +1,24 @@
 /**
- * The sessions of each tenant whose end is not written. Those that a cutoff of the whole tenant
- * ended stay in the count until their ends are written, which takes a while; they are known by
- * their number and taken off at once.
+ * Counts each tenant's sessions whose end has not been recorded yet. After a cutoff revokes a whole
+ * tenant, recording the end of each session takes a while. A second counter holds the number of
+ * those "discounted" sessions, so that `liveOf` excludes them immediately.
  */
 export class TenantCounts {
   readonly #counted = new Map<string, number>();
   readonly #discounted = new Map<string, number>();
   #total = 0;
 
-  /** All that count, those of every tenant together. */
+  /** The number of sessions of all tenants, including those that a tenant cutoff has revoked. */
   get total(): number {
     return this.#total;
   }
 
-  /** Counts a tenant's sessions with those that were taken off. */
+  /** Counts a tenant's sessions, including those that a tenant cutoff has revoked. */
   countedOf(tenantKey: string): number {
     return this.#counted.get(tenantKey) ?? 0;
   }
 
-  /** Counts a tenant's sessions without those that were taken off. */
+  /** Counts a tenant's sessions, excluding those that a tenant cutoff has revoked. */
   liveOf(tenantKey: string): number {
     return (this.#counted.get(tenantKey) ?? 0) - (this.#discounted.get(tenantKey) ?? 0);
   }
@@ -29,14 +29,14 @@ export class TenantCounts {
     this.#total += 1;
   }
 
-  /** Removes a session, which may be one that was taken off before. */
+  /** Removes a session. `isDiscounted` is true if `discount` already excluded it from `liveOf`. */
   remove(tenantKey: string, isDiscounted: boolean): void {
     change(this.#counted, tenantKey, -1);
     this.#total -= 1;
     if (isDiscounted) change(this.#discounted, tenantKey, -1);
   }
 
-  /** Takes off all sessions of a tenant: a cutoff has ended every one of them. */
+  /** Excludes all current sessions of a tenant from `liveOf`, because a cutoff has revoked them. */
   discount(tenantKey: string): void {
     const counted = this.#counted.get(tenantKey);
     if (counted !== undefined) this.#discounted.set(tenantKey, counted);

@@ -5,25 +5,32 @@ import {
   encodeOffset,
 } from "../../audit-trail.js";
 
-/** The export of one stream: how far it was written out, what was missed, and who has it. */
+/**
+ * The export state of one audit stream: the exported offset, the number of missed entries, and the
+ * exporter that holds the claim.
+ */
 export class AuditExport {
-  /** The place up to which all was written out; undefined: nobody has ever asked. */
+  /** The offset up to which all entries were exported, or undefined if no export has ever run. */
   #exported: number | undefined;
   #missed = 0;
   #acknowledged = 0;
   #claim = { exporter: "", untilMs: 0 };
 
-  /** The entries that went before they were written out. */
+  /** The number of entries that were dropped before they were exported. */
   get missed(): number {
     return this.#missed;
   }
 
-  /** Notes an entry that goes. */
+  /** Counts a dropped entry as missed if an exporter has run but has not exported that entry. */
   forget({ place }: AuditEntry): void {
     if (this.#exported !== undefined && encodeOffset(place) > this.#exported) this.#missed += 1;
   }
 
-  /** Takes a step; `read` reads entries after a place, oldest first. */
+  /**
+   * Acknowledges the batch in `written` and returns the next one. Returns undefined if there is
+   * nothing to export or another exporter holds the claim. `read` must return the entries after an
+   * offset, oldest first.
+   */
   step(
     { exporter, claimMs, written }: ExportStep,
     nowMs: number,

@@ -2,24 +2,27 @@ import { createHash } from "node:crypto";
 
 import type { AuditEntry } from "../../audit-trail.js";
 
-/** The part of an entry that says whose it is. */
+/** The fields that identify the owner of an audit entry. */
 type Owned = Pick<AuditEntry, "caller" | "tenantId">;
 
 /**
- * Counts who holds how much of a trail. The names are the digests of `lua/lib/trail.lua`, so
- * that of two with as many the same one gives here and in Redis.
+ * Counts an audit stream's entries per caller and tenant, to choose which entry to evict. The keys
+ * are the same digests as in `lua/lib/trail.lua`, so that both stores break ties in the same way.
  */
 export class AuditShares {
   readonly #callers = new Map<string, number>();
   readonly #owners = new Map<string, Map<string, number>>();
 
-  /** The owner whose oldest entry goes next: of the caller with most, the tenant with most. */
+  /**
+   * The owner whose oldest entry is evicted next. It is the caller with the most entries, combined
+   * with that caller's tenant with the most entries.
+   */
   get longest(): string | undefined {
     const caller = largest(this.#callers);
     return caller === undefined ? undefined : largest(this.#owners.get(caller) ?? new Map());
   }
 
-  /** Counts an entry that came, or went. */
+  /** Updates the counts for an entry that was added (1) or removed (-1). */
   count(entry: Owned, change: 1 | -1): void {
     const caller = digest(entry.caller);
     const owners = this.#owners.get(caller) ?? new Map<string, number>();
@@ -30,7 +33,7 @@ export class AuditShares {
   }
 }
 
-/** Names the owner of an entry: its caller and its tenant. */
+/** Returns the key of an entry's owner, which is a digest of its caller and its tenant. */
 export function ownerOf({ caller, tenantId }: Owned): string {
   return digest(`${Buffer.byteLength(caller)}:${caller}${tenantId}`);
 }
@@ -45,7 +48,7 @@ function add(counts: Map<string, number>, name: string, change: number): void {
   else counts.delete(name);
 }
 
-/** Returns the name with the largest count; of several the last in order. */
+/** Returns the name with the largest count. In a tie, the name that sorts last wins. */
 function largest(counts: ReadonlyMap<string, number>): string | undefined {
   let found: string | undefined;
   let most = 0;

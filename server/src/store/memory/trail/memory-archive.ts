@@ -1,10 +1,15 @@
 import type { ArchiveBatch, ArchiveStep } from "../../archive.js";
 import type { SessionRecord } from "../../commands/session-record.js";
 
-/** The ended sessions of one partition that wait to be written out. Its twin is lib/archive.lua. */
+/**
+ * The ended sessions of one partition that are waiting to be written to the archive.
+ * `lua/lib/archive.lua` is the Redis equivalent.
+ */
 export class MemoryArchive {
   readonly #waiting = new Map<string, SessionRecord>();
-  /** Undefined: nobody has ever asked, so there is no archive. */
+  /**
+   * The capacity of the queue. It is undefined, and nothing is queued, until an exporter has run.
+   */
   #waitingMax: number | undefined;
   #missed = 0;
   #claim = { exporter: "", untilMs: 0 };
@@ -13,14 +18,20 @@ export class MemoryArchive {
     return this.#waiting.size;
   }
 
-  /** Takes a session that has ended. */
+  /**
+   * Queues an ended session if the archive is enabled. If the queue is full, counts the session as
+   * missed.
+   */
   add(record: SessionRecord): void {
     if (this.#waitingMax === undefined) return;
     if (this.size >= this.#waitingMax) this.#missed += 1;
     else this.#waiting.set(record.sessionId, record);
   }
 
-  /** Forgets what was written out, and hands out more. */
+  /**
+   * Removes the sessions that the exporter has written, and returns the next batch. Returns
+   * undefined if there is nothing to export or another exporter holds the claim.
+   */
   step(
     { exporter, claimMs, limit, waitingMax, written }: ArchiveStep,
     nowMs: number,

@@ -18,16 +18,16 @@ import type { AuditSize } from "../../store-measure.js";
 import { AuditExport } from "./audit-export.js";
 import { AuditShares, ownerOf } from "./audit-shares.js";
 
-/** An entry before it has its place. Fields that are left out are empty. */
+/** An audit entry that has no offset yet. Omitted fields get empty values. */
 export type NewAuditEntry = Partial<Omit<AuditEntry, "place">> & AuditOrigin;
 
-/** The bounds of the trail. */
+/** The maximum length and the retention period of each audit stream. */
 export interface AuditLimits {
   readonly length: number;
   readonly retentionMs: number;
 }
 
-/** An entry with its owner's name, which is dear to find. */
+/** An audit entry with its owner's key, which is cached because computing it needs a hash. */
 interface Held {
   readonly owner: string;
   readonly entry: AuditEntry;
@@ -45,7 +45,10 @@ export class MemoryAudit {
     this.#limits = limits;
   }
 
-  /** Appends an entry. Its place is never before that of the one before. */
+  /**
+   * Appends an entry, at an offset after that of the previous entry. If the stream is full, it
+   * first evicts the oldest entry of the owner that `AuditShares` selects.
+   */
   append(stream: AuditStream, entry: NewAuditEntry, nowMs: number): void {
     if (this.#limits.length === 0) return;
     const entries = this.#streams[stream];
@@ -87,7 +90,7 @@ export class MemoryAudit {
       : { entries: found, through: last.place, looked: looked.indexOf(last) + 1 };
   }
 
-  /** Hands out entries that were not written out yet, oldest first. */
+  /** Returns the entries that have not been exported yet, oldest first. */
   export(step: ExportStep, nowMs: number): ExportBatch | undefined {
     const entries = this.#streams[step.stream];
     return this.#exports[step.stream].step(step, nowMs, (after) => {
@@ -96,7 +99,7 @@ export class MemoryAudit {
     });
   }
 
-  /** Measures a stream. */
+  /** Returns a stream's size, the age of its oldest entry, and its evicted and missed counts. */
   measure(stream: AuditStream, nowMs: number): AuditSize {
     const entries = this.#streams[stream];
     const oldest = entries[0]?.entry.place.atMs;
@@ -109,7 +112,10 @@ export class MemoryAudit {
     };
   }
 
-  /** Drops entries that are older than the retention, at most `limit`; returns how many. */
+  /**
+   * Drops at most `limit` entries per stream that are older than the retention period. Returns the
+   * largest number dropped from one stream.
+   */
   trim(nowMs: number, limit: number): number {
     const oldest = { atMs: nowMs - this.#limits.retentionMs, order: 0 };
     const dropped = AUDIT_STREAMS.map((stream) => {
@@ -155,7 +161,7 @@ function matches(entry: AuditEntry, filter: AuditFilter | undefined): boolean {
   );
 }
 
-/** Counts the entries before a place. */
+/** Counts the entries before an offset. */
 function countBefore(entries: readonly Held[], before: AuditOffset): number {
   let low = 0;
   let high = entries.length;

@@ -8,7 +8,10 @@ type LegacyEntry = [id: Buffer, fields: Buffer[]];
 /** The result of checking one stream. */
 interface LegacyChain {
   readonly entries: number;
-  /** The first entry that does not follow from the one before, or "end" if the newest is missing. */
+  /**
+   * The id of the first entry whose hash does not match, "end" if the newest entry is missing, or
+   * undefined if the chain is intact.
+   */
   readonly brokenAt: string | undefined;
 }
 
@@ -21,7 +24,7 @@ interface LegacyTrail {
 }
 
 const PAGE = 1_000;
-/** Covers the first release's limit of 20,000 entries per stream twice. */
+/** Enough pages for twice the first release's limit of 20,000 entries per stream. */
 const PAGES_MAX = 40;
 
 /**
@@ -32,7 +35,8 @@ export async function inspectLegacyChain(
   client: Redis | Cluster,
   { head, stream, retainedSinceMs }: LegacyTrail,
 ): Promise<LegacyChain> {
-  // Read before the stream, because an instance of that release may append in between.
+  // Read the newest hash before the stream, because an instance of the first release may append an
+  // entry between the two reads.
   const [newestAt, newestChain] = (await client.hget(head, stream))?.split(" ") ?? [];
   const entries = await readStream(client, head.replace(/head$/, stream));
   const chains = entries.map(([, fields]) => String(fields.at(-1)));
