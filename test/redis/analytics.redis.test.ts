@@ -1,4 +1,4 @@
-// The part of the archive and the statistics that only Redis can break.
+// Tests the behaviour of the session archive and the statistics that is specific to Redis.
 
 import { systemClock } from "#server/base/clock.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
@@ -37,21 +37,21 @@ async function createKey(): Promise<string> {
   return harness.keys.session(PARTITION, (await world.create()).sessionId);
 }
 
-it("measures the memory of Redis", async () => {
+it("reports the used memory and the memory limit of Redis", async () => {
   const [size] = await harness.store.measure();
 
   expect(size?.memory?.limitBytes).toBe(64 * 1024 * 1024);
   expect(size?.memory?.usedBytes).toBeGreaterThan(100_000);
 });
 
-it("leaves a record to the reaper for a day longer where there is an archive", async () => {
+it("extends the TTL of a session record by a day if the archive is enabled", async () => {
   const without = await harness.redis.pexpiretime(await createKey());
   await harness.store.exportArchive(STEP);
 
   expect(await harness.redis.pexpiretime(await createKey())).toBe(without + DAY_MS);
 });
 
-it("tells the archive of a session whose record went before its end was written", async () => {
+it("counts a session as missed by the archive if its record was deleted before its end was recorded", async () => {
   await harness.store.exportArchive(STEP);
   await harness.redis.del(await createKey());
 
@@ -60,7 +60,7 @@ it("tells the archive of a session whose record went before its end was written"
   expect(await harness.store.exportArchive(STEP)).toEqual({ records: [], missed: 1 });
 });
 
-it("keeps one batch for the archive, and no more, in the memory that logins need", async () => {
+it("queues only one batch for the archive while Redis is out of memory, and counts the rest as missed", async () => {
   const step = { ...STEP, limit: 1_000, waitingMax: 1_000 };
   await harness.store.exportArchive(step);
   for (let ended = 0; ended < 99; ended += 1) await world.revoke(await world.create());
@@ -75,7 +75,7 @@ it("keeps one batch for the archive, and no more, in the memory that logins need
   expect([batch?.records.length, batch?.missed]).toEqual([101, 1]);
 });
 
-it("fails no login where the user in Redis may not count subjects", async () => {
+it("creates a valid session even if the Redis user may not run PFADD to count subjects", async () => {
   await harness.redis.call("ACL", "SETUSER", "default", "-pfadd");
 
   expect(await world.outcome(await world.create())).toBe("valid");

@@ -1,4 +1,4 @@
-// Redis only: every script touches one slot, and three nodes prove it.
+// Runs the store on a Redis Cluster, to show that every script accesses only one hash slot.
 
 import { systemClock } from "#server/base/clock.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
@@ -15,14 +15,14 @@ import { CollectedLog } from "../support/collected-log.js";
 import { CLUSTER_RIGHTS, RIGHTS } from "../support/least-rights.js";
 import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.js";
 
-describe("a cluster of three", () => {
+describe("the store on a Redis Cluster of three nodes", () => {
   let cluster: RedisCluster;
   let store: Store;
   const log = new CollectedLog();
 
   beforeAll(async () => {
     cluster = await startRedisCluster();
-    // The rights that the operator's page gives, for everything below (S-33).
+    // The store's Redis user has only the permissions that the manual lists (S-33).
     for (const admin of cluster.admins) {
       await admin.call("ACL", "SETUSER", "coatcheck", "on", ">pw", ...RIGHTS, ...CLUSTER_RIGHTS);
     }
@@ -44,7 +44,7 @@ describe("a cluster of three", () => {
     await cluster.stop();
   });
 
-  it("fails the calls of a frozen node at once, and serves those of the others", async () => {
+  it("fails calls to a frozen node immediately after one timeout, and keeps serving other nodes", async () => {
     const impatient = createRedisStore({
       dangerousRedis: true,
       url: cluster.url,
@@ -58,7 +58,7 @@ describe("a cluster of three", () => {
     async function read(partition: number): Promise<string> {
       return await impatient.sessions.read(mintSessionId(partition)).then(() => "none", String);
     }
-    // The hash tags of partitions are in the order of the slots.
+    // Partitions are in slot order, so the first and the last are on different nodes.
     const [frozen, other] = [0, PARTITION_COUNT - 1];
     await eventually(async () => (await read(frozen)) === "none" && (await read(other)) === "none");
 
@@ -117,7 +117,7 @@ describe("a cluster of three", () => {
     expect(Math.min(...sizes)).toBeGreaterThan(0);
   });
 
-  it("is served with the documented rights, and misses none", async () => {
+  it("needs no Redis permission beyond the documented ones", async () => {
     await store.deploymentId();
 
     expect(log.entries.filter(({ fields }) => "denied" in fields)).toEqual([]);
@@ -137,7 +137,7 @@ describe("a cluster of three", () => {
     expect(findings.filter(({ check }) => check === "schema")).toHaveLength(1);
   });
 
-  it("tells of news on whichever node they happened", async () => {
+  it("receives a Pub/Sub notification of a new event from every partition, on any node", async () => {
     const nudged = new Set<number>();
     const unsubscribe = store.log.onNudge((partition) => nudged.add(partition));
 
@@ -151,7 +151,8 @@ describe("a cluster of three", () => {
           request: undefined,
           eventId: `all-${partition}`,
         });
-        // The store's own nudge, at the sending, shows nothing of Pub/Sub.
+        // Discard the notification that the store emits locally when it sends the command, because
+        // it does not come through Pub/Sub.
         nudged.delete(partition);
         await revoked;
         return nudged.has(partition);
@@ -163,7 +164,7 @@ describe("a cluster of three", () => {
   });
 });
 
-/** The harness that `World` needs where time is not set. */
+/** Wraps a store in the harness that `World` needs, for tests that do not control time. */
 function harnessOf(store: Store): StoreHarness {
   return {
     store,
@@ -186,8 +187,8 @@ function harnessOf(store: Store): StoreHarness {
   };
 }
 
-describe("a cluster where one node demands a replica", () => {
-  it("is answered for while that follows, and its other nodes always", async () => {
+describe("the store on a cluster in which one node has min-replicas-to-write set", () => {
+  it("serves that node's partitions only while its replica is alive, and other partitions regardless", async () => {
     const config = { "repl-diskless-sync-delay": "0" };
     const cluster = await startRedisCluster(config);
     await cluster.addReplica(config);
@@ -206,10 +207,10 @@ describe("a cluster where one node demands a replica", () => {
     async function read(partition: number): Promise<string> {
       return await store.sessions.read(mintSessionId(partition)).then(() => "none", String);
     }
-    // The hash tags of partitions are in the order of the slots.
+    // Partitions are in slot order, so the first and the last are on different nodes.
     const [demanding, other] = [0, PARTITION_COUNT - 1];
     await eventually(async () => (await read(demanding)) === "none");
-    // No proof that it follows lasts as long.
+    // Wait until the first replication proof has expired, so that the next read needs a new one.
     const laterMs = performance.now() + 4_000;
     await eventually(() => performance.now() > laterMs);
     await eventually(async () => (await read(demanding)) === "none");

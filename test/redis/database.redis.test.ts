@@ -1,4 +1,4 @@
-// Redis only: no command runs in another database than the one that the URL names.
+// Checks that every Redis command runs in the database that the URL names.
 
 import { once } from "node:events";
 
@@ -45,7 +45,7 @@ function storeOf(url: string) {
   return { store, log };
 }
 
-describe("a database that Redis does not select", () => {
+describe("a database that Redis refuses to select", () => {
   it("stops the authority at start with exit code 2, even with COATCHECK_DANGEROUS_REDIS", async () => {
     const { admin, url } = await startRedis(["-select"]);
 
@@ -136,7 +136,7 @@ describe("a database that Redis does not select", () => {
     expect(await admin.info("keyspace")).toMatch(/^# Keyspace\s+db2:keys=1,\S+\s*$/);
   });
 
-  it("is not blamed for a wrong password", async () => {
+  it("is not reported as the cause if the password is wrong", async () => {
     const { url } = await startRedis([]);
     const target = parseRedisUrl(`${url.replace("hunter2", "wrong")}/99`);
     const client = createPlainClient(target, { name: "test", commandTimeoutMs: 5_000 });

@@ -1,4 +1,4 @@
-// The doctor, against Redis servers with each setting that it looks at.
+// Runs the doctor against Redis servers that vary each setting that it checks.
 
 import { systemClock } from "#server/base/clock.js";
 import type { Finding } from "#server/store/redis/doctor/finding.js";
@@ -33,19 +33,19 @@ async function inspect(target: string, prefix = "cc:"): Promise<readonly Finding
   return await inspectRedis({ url: target, namespace: prefix, clock: systemClock });
 }
 
-/** Lists the checks that are not fine, as "level check". */
+/** Lists the findings whose level is not "ok", each formatted as "<level> <check>". */
 async function complaints(target: string, prefix?: string): Promise<readonly string[]> {
   const findings = await inspect(target, prefix);
   return findings.filter(({ level }) => level !== "ok").map((one) => `${one.level} ${one.check}`);
 }
 
-/** Lists the complaints about a plain redis-server of a developer's machine. */
+/** Lists the warnings and refusals for a local redis-server that has the `GOOD` settings. */
 async function baseline(): Promise<readonly string[]> {
   return await complaints((await start()).url);
 }
 
 describe("the doctor's checks (S-36 to S-38)", () => {
-  it("refuse nothing of a Redis that is set up well", async () => {
+  it("refuse nothing if Redis is configured correctly", async () => {
     expect(await baseline()).not.toContainEqual(expect.stringMatching(/^refuse/));
   });
 
@@ -58,7 +58,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     ["warn maxmemory", { maxmemory: "0" }],
     ["warn listpack", { "hash-max-listpack-value": "64" }],
     ["warn debug-command", { "enable-debug-command": "local" }],
-  ])("say %s where the configuration is %j, and nothing else", async (complaint, config) => {
+  ])("add only the finding '%s' if the Redis configuration has %j", async (complaint, config) => {
     const usual = await baseline();
 
     const found = await complaints((await start(config)).url);
@@ -78,7 +78,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     });
   });
 
-  it("say by how much the data is ahead of a clock that was set back", async () => {
+  it("warn if the time stored in a partition is ahead of the Redis clock", async () => {
     const server = await start();
     const redis = new Redis(server.url);
     await redis.hset(createKeySpace("ahead:").head(3), "now", Date.now() + 3_600_000);
@@ -88,7 +88,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     expect(await complaints(server.url)).not.toContain("warn time");
   });
 
-  it("warn of the default user, and not of one with a name", async () => {
+  it("warn about the default Redis user, but not about a named user", async () => {
     const server = await start();
     const redis = new Redis(server.url);
     await redis.call("ACL", "SETUSER", "rt", "on", ">secret", "~*", "&*", "+@all");
@@ -100,7 +100,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     );
   });
 
-  it("say what cannot be asked for, where the user may not read the configuration", async () => {
+  it("warn about the settings that they cannot read if the Redis user may not run CONFIG", async () => {
     const server = await start({ appendonly: "no" });
     const redis = new Redis(server.url);
     await redis.call("ACL", "SETUSER", "rt", "on", ">secret", "~*", "&*", "+@all", "-config");
@@ -145,7 +145,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     );
   });
 
-  it("fail in bounded time where Redis has stopped and its port still takes connections", async () => {
+  it("fail instead of hanging if Redis is frozen but its port still accepts connections", async () => {
     const server = await start();
     process.kill(server.pid, "SIGSTOP");
 
@@ -168,7 +168,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     });
   });
 
-  it("refuse data of a newer server", async () => {
+  it("refuse data that was written with a newer schema version", async () => {
     const server = await start();
     const redis = new Redis(server.url);
     await redis.hset("cc:{3r}:head", "schema", "2");
@@ -200,7 +200,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     expect(await complaints(server.url)).not.toContainEqual(expect.stringContaining("clock"));
   });
 
-  it("fail with a sentence that holds nothing of the URL where Redis is away (INC-15)", async () => {
+  it("fail without revealing the host or password if Redis is unreachable (INC-15)", async () => {
     const target = `redis://rt:hunter2@127.0.0.1:${await freePort()}`;
 
     const failing = inspect(target);
@@ -210,8 +210,11 @@ describe("the doctor's checks (S-36 to S-38)", () => {
   });
 });
 
-describe("the chain of the audit trail (S-45)", () => {
-  /** A trail of two callers' changes in one partition, tampered with, then inspected. */
+describe("the hash chain of the audit trail (S-45)", () => {
+  /**
+   * Writes audit entries of two callers to one partition, applies `change` to them, and returns the
+   * levels of the doctor's audit-chain findings.
+   */
   async function tamper(
     change: (redis: Redis, trail: string, entries: readonly string[]) => Promise<unknown>,
     auditLength = 1_000,
@@ -232,7 +235,7 @@ describe("the chain of the audit trail (S-45)", () => {
     }
   }
 
-  /** Writes another text in the place of an entry. */
+  /** Replaces an audit entry with another string that has the same score. */
   async function replace(
     redis: Redis,
     trail: string,
@@ -243,12 +246,12 @@ describe("the chain of the audit trail (S-45)", () => {
     await redis.zadd(trail, place ?? "", text);
   }
 
-  it("fits where nobody touched it, other alphabets and what made room included", async () => {
+  it("is intact if the trail is unmodified, even with non-ASCII callers or evicted entries", async () => {
     expect(await tamper(() => Promise.resolve())).toEqual(["ok"]);
     expect(await tamper(() => Promise.resolve(), 4)).toEqual(["ok"]);
   });
 
-  it("breaks where an entry was taken out from between", async () => {
+  it("breaks if an entry was removed from the middle", async () => {
     expect(
       await tamper(async (redis, trail, entries) => await redis.zrem(trail, entries[2] ?? "")),
     ).toEqual(["refuse"]);
@@ -257,7 +260,7 @@ describe("the chain of the audit trail (S-45)", () => {
   it.each([
     ["the newest entry", -1],
     ["the newest entry of one caller", -2],
-  ])("breaks where %s was taken out", async (_what, position) => {
+  ])("breaks if %s was removed", async (_what, position) => {
     expect(
       await tamper(
         async (redis, trail, entries) => await redis.zrem(trail, entries.at(position) ?? ""),
@@ -265,7 +268,7 @@ describe("the chain of the audit trail (S-45)", () => {
     ).toEqual(["refuse"]);
   });
 
-  it("breaks where the whole trail was taken away, and what finds its owners", async () => {
+  it("breaks if the whole trail was deleted together with its indexes", async () => {
     const taken = await tamper(async (redis, trail) => {
       await redis.del(trail, ...(await redis.keys(`${trail}:*`)));
     });
@@ -273,7 +276,7 @@ describe("the chain of the audit trail (S-45)", () => {
     expect(taken).toEqual(["refuse"]);
   });
 
-  it("breaks where an entry was edited in place", async () => {
+  it("breaks if an entry was edited in place", async () => {
     const rewritten = await tamper(async (redis, trail, [, , entry = ""]) => {
       await replace(redis, trail, [entry, entry.replace("CreateSession", "GetSession")]);
     });
@@ -281,7 +284,7 @@ describe("the chain of the audit trail (S-45)", () => {
     expect(rewritten).toEqual(["refuse"]);
   });
 
-  it("breaks where an entry was put in", async () => {
+  it("breaks if a forged entry was inserted", async () => {
     const forged = await tamper(async (redis, trail, [, , entry = ""]) => {
       const place = Number(await redis.zscore(trail, entry));
       await redis.zadd(trail, place + 1, `${"0".repeat(40)}${entry.slice(40)}`);
@@ -311,7 +314,7 @@ describe("coatcheck doctor", () => {
     });
   });
 
-  it("exits 1 and names what is refused", async () => {
+  it("exits 1 and names the checks that failed", async () => {
     const server = await start({ "maxmemory-policy": "allkeys-lru", appendonly: "no" });
 
     expect(await runOperator(["doctor"], { COATCHECK_REDIS_URL: server.url })).toMatchObject({
@@ -321,7 +324,7 @@ describe("coatcheck doctor", () => {
     });
   });
 
-  it("exits 2 for a URL that is none, and shows nothing of it (INC-15)", async () => {
+  it("exits 2 for an invalid Redis URL, without printing the password (INC-15)", async () => {
     const run = await runOperator(["doctor"], {
       COATCHECK_REDIS_URL: "redis://rt:hunter2@127.0.0.1/nonsense",
     });

@@ -26,7 +26,10 @@ async function run(world: ImportWorld, ...args: string[]) {
   return { code, report: JSON.parse(child.stdout) as unknown, output: child.stdout + child.stderr };
 }
 
-/** Makes a Redis user who has only these commands, and returns the arguments that log in as it. */
+/**
+ * Creates a Redis user that may run only these commands, and returns the importer's arguments for
+ * connecting as that user.
+ */
 async function restrictTo(world: ImportWorld, commands: string): Promise<string[]> {
   const rules = commands.split(" ").map((command) => `+${command}`);
   await world.own.acl("SETUSER", "reader", "on", ">secret", "~*", ...rules);
@@ -64,23 +67,26 @@ describe("coatcheck import of large values", () => {
   it.each([
     ["json", "@read info"],
     ["hash", LEAST_COMMANDS],
-  ])("reports and skips them in %s, as a user with %s", async (format, commands) => {
-    const world = await start();
-    const login = await restrictTo(world, `${commands} select`);
-    for (const cart of [huge, "x".repeat(4 * MEGABYTE), "x".repeat(3 * MEGABYTE), "", ""]) {
-      const key = `session:${randomUUID()}`;
-      if (format === "hash") await world.old.hset(key, { user_id: 1, cart });
-      else await world.old.set(key, cart === huge ? huge : JSON.stringify({ user_id: 1, cart }));
-    }
-    await world.old.rpush("session:of-another-type", "x".repeat(9 * MEGABYTE));
+  ])(
+    "reports and skips oversized values in the %s format, as a Redis user limited to %s",
+    async (format, commands) => {
+      const world = await start();
+      const login = await restrictTo(world, `${commands} select`);
+      for (const cart of [huge, "x".repeat(4 * MEGABYTE), "x".repeat(3 * MEGABYTE), "", ""]) {
+        const key = `session:${randomUUID()}`;
+        if (format === "hash") await world.old.hset(key, { user_id: 1, cart });
+        else await world.old.set(key, cart === huge ? huge : JSON.stringify({ user_id: 1, cart }));
+      }
+      await world.old.rpush("session:of-another-type", "x".repeat(9 * MEGABYTE));
 
-    const { code, report } = await run(world, "--format", format, ...login);
+      const { code, report } = await run(world, "--format", format, ...login);
 
-    expect({ code, report }).toMatchObject({
-      code: 1,
-      report: { found: 5, imported: 3, refusals: [tooLarge] },
-    });
-  });
+      expect({ code, report }).toMatchObject({
+        code: 1,
+        report: { found: 5, imported: 3, refusals: [tooLarge] },
+      });
+    },
+  );
 
   it("does not fetch a value that Redis reports as too large", async () => {
     const world = await start();
@@ -92,7 +98,7 @@ describe("coatcheck import of large values", () => {
     expect(await world.own.info("commandstats")).not.toContain("hgetall");
   });
 
-  it("drops its connection at each long reply if it may not ask for sizes", async () => {
+  it("drops its connection at each oversized reply if the Redis user may not query value sizes", async () => {
     const world = await start();
     await seed(world, 2, { cart: "x".repeat(9 * MEGABYTE) });
     await restrictTo(world, `${LEAST_COMMANDS} select`);
@@ -164,7 +170,7 @@ describe("coatcheck import, interrupted", () => {
     expect(await child.exited).toMatchObject({ code: 1 });
     expect(JSON.parse(child.stdout)).toMatchObject({ imported: created, incomplete: true });
     expect(child.stderr).toContain("Interrupted");
-    // As an editor on Windows would save it.
+    // Add a byte-order mark and CRLF, as an editor on Windows would.
     writeFileSync(checkpoint, `\ufeff${readFileSync(checkpoint, "utf8")}\r\n`);
     expect(await run(world, "--checkpoint", checkpoint)).toMatchObject({
       code: 0,
@@ -173,7 +179,7 @@ describe("coatcheck import, interrupted", () => {
     expect(created).toBe(300);
   });
 
-  it("reports what it imported before it lost the source", async () => {
+  it("reports what it imported before it lost the connection to the source Redis", async () => {
     const world = await start();
     await seed(world, 300);
     const login = await restrictTo(world, "@read info select");
@@ -193,7 +199,7 @@ describe("coatcheck import, interrupted", () => {
 });
 
 describe("coatcheck import", () => {
-  it("gives the cookies of a Spring service the logins that the service gave them", async () => {
+  it("imports Spring sessions with the same subject and actor that the Spring service gave them", async () => {
     const world = await start();
     const scenarios = /^(?:form login|oidc|oauth-login|switch user|expireNow|anonymous|logout)$/;
     const records = SPRING_RECORDS.filter(
@@ -235,7 +241,7 @@ describe("coatcheck import", () => {
     const { found, present } = JSON.parse(report) as Record<string, number>;
     expect(atKill).toBeLessThan(600);
     expect([records, found]).toEqual([600, 600]);
-    // Only the page of the kill was sent twice.
+    // Only the page that was in progress when the importer was killed was sent twice.
     expect(present).toBeGreaterThan(0);
     expect(present).toBeLessThan(200);
   });
@@ -248,7 +254,8 @@ describe("coatcheck import", () => {
     const { sessionId } = await importOne(world.api, { tenantId: "acme", foreignId: gone }, item);
     for (const id of [both, late]) await world.old.hset(`session:${id}`, { user_id: "alice" });
     await world.old.set("session:of-another-type", "");
-    // A login and a recovery keep the origin, under an id that no import knows.
+    // A login or a recovery keeps the origin "import", but creates a session id that has no import
+    // mapping. The comparison must not list such a session under only_here.
     const guest = { tenantId: "acme", foreignId: randomUUID() };
     await importOne(world.api, guest, { session: { subject: "", origin: "import" } });
     const { token } = await exchange(world.api, guest);

@@ -1,4 +1,4 @@
-// Redis only: names and slots of keys, and what is in them.
+// Checks the names, hash slots and contents of the store's Redis keys.
 
 import { createKeySpace, HASH_TAGS } from "#server/store/redis/link/keys.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
@@ -8,18 +8,18 @@ import { PARTITION, request, START_MS, World } from "../contract/world.js";
 
 const SLOTS = 16_384;
 
-describe("the hash tags", () => {
-  it("are sixteen, one in each sixteenth of the slots", () => {
+describe("the hash tags of the 16 partitions", () => {
+  it("each fall into a different sixteenth of the cluster's hash slots, in order", () => {
     const sixteenths = HASH_TAGS.map((tag) => Math.floor((slotOf(tag) * 16) / SLOTS));
 
     expect(sixteenths).toEqual(Array.from({ length: 16 }, (_, index) => index));
   });
 
-  it("give the slots that Redis computes", async () => {
+  it("map to the same slots in this test's CRC as in Redis", async () => {
     const harness = await createRedisHarness(inject("redisUrl"));
     try {
       const { redis, keys } = harness;
-      // Not in cluster mode Redis refuses the command, and then the vector below decides.
+      // Outside cluster mode Redis rejects CLUSTER KEYSLOT, so only the test vector below applies.
       const answers = await Promise.allSettled(
         HASH_TAGS.map((_, partition) => redis.cluster("KEYSLOT", keys.head(partition))),
       );
@@ -28,7 +28,7 @@ describe("the hash tags", () => {
         if (answer.status === "fulfilled")
           expect(answer.value).toBe(slotOf(HASH_TAGS[partition] ?? ""));
       }
-      // From the cluster specification.
+      // This test vector is from the Redis Cluster specification.
       expect(slotOf("123456789")).toBe(0x31c3);
     } finally {
       await harness.close();
@@ -45,7 +45,7 @@ describe("a namespace", () => {
   );
 });
 
-describe("the keys of a deployment", () => {
+describe("the Redis keys of a deployment", () => {
   let harness: RedisHarness;
   let world: World;
 
@@ -69,7 +69,7 @@ describe("the keys of a deployment", () => {
     expect(new Set(kinds)).toEqual(new Set(["head", "log", "p", "s", "u", "x", "r", "c"]));
   });
 
-  it("hold no number in floating-point notation, at a generation of 16 digits", async () => {
+  it("contain no number in exponent notation, even with a generation of 16 digits", async () => {
     await liveALife(world);
     const head = await harness.redis.hgetall(harness.keys.head(PARTITION));
 
@@ -79,18 +79,19 @@ describe("the keys of a deployment", () => {
     }
   });
 
-  it("are all that one session takes: no id is in an index without its record", async () => {
+  it("total nine after one session is created, and only one has the session id in its name", async () => {
     const { sessionId } = await world.create();
 
     const names = await keysOf(harness.redis, harness.namespace);
 
     const kinds = names.map((name) => name.slice(name.indexOf("}") + 2).split(":")[0]);
-    // The counts and the subjects of the day, of the tenant and of all, are shared.
+    // The four "p" keys hold the day's counts and subjects, for the tenant and for all tenants.
+    // Sessions share them.
     expect(kinds.sort()).toEqual(["c", "head", "p", "p", "p", "p", "s", "u", "x"]);
     expect(names.filter((name) => name.includes(sessionId))).toHaveLength(1);
   });
 
-  it("of the audit trail are gone with its entries", async () => {
+  it("include no audit trail key after all audit entries have expired", async () => {
     const method = "coatcheck.v1.SessionService/CreateSession";
     for (const caller of ["a", "a", "b"]) {
       await world.create({ subject: "", tenantId: `of-${caller}`, audit: { method, caller } });
@@ -101,13 +102,14 @@ describe("the keys of a deployment", () => {
     }
     expect(await trail()).toHaveLength(6);
 
-    // The first round tells of the expiries.
+    // The first pass of the reaper adds audit entries for the expired sessions, and the second
+    // deletes them.
     for (const days of [1, 32]) await world.reapAt(days * 86_400_000);
 
     expect(await trail()).toEqual([]);
   });
 
-  it("lose a revoked id from its index at once, and with the last one the subject's cutoff", async () => {
+  it("drop a revoked id from the subject's index at once, and the subject's cutoff with the last id", async () => {
     const first = await world.create();
     const second = await world.create();
     await world.revokeSubject({ exceptSessionId: second.sessionId });
@@ -116,7 +118,7 @@ describe("the keys of a deployment", () => {
     }
     const [name = ""] = await index();
 
-    // The first has ended by the cutoff alone; its end is written with it, and its id goes.
+    // The subject's cutoff revoked the first session, so its id has left the index.
     expect(await world.outcome(first)).toBe("revoked");
     expect(await harness.redis.zrange(name, "0", "-1")).toEqual([second.sessionId]);
     await world.revoke(second);
@@ -126,7 +128,7 @@ describe("the keys of a deployment", () => {
     expect(fields.filter((field) => field.startsWith("cut:s:"))).toEqual([]);
   });
 
-  it("stop counting a session for its tenant once, whether its end or its record went first", async () => {
+  it("decrement a tenant's session count once, whether the session ended or its record vanished first", async () => {
     const ended = await world.create();
     const lost = await world.create();
     const counters = harness.keys.head(PARTITION).replace(/head$/, "c");
@@ -137,7 +139,7 @@ describe("the keys of a deployment", () => {
 
     await world.revoke(ended);
     expect(await counts()).toEqual(["1"]);
-    // As Redis does when nobody reaped for as long as the retention is.
+    // Delete the records, as their TTL would if no reaper ran for the whole retention period.
     await harness.redis.del(harness.keys.session(PARTITION, ended.sessionId));
     await harness.redis.del(harness.keys.session(PARTITION, lost.sessionId));
     await world.at(86_400_000);
@@ -146,7 +148,7 @@ describe("the keys of a deployment", () => {
     expect(await counts()).toEqual([]);
   });
 
-  it("never count below zero a session that an older server queued uncounted", async () => {
+  it("hold no negative count after the end of a session that an older server did not count", async () => {
     const session = await world.create();
     const queue = harness.keys.head(PARTITION).replace(/head$/, "x");
     const counters = harness.keys.head(PARTITION).replace(/head$/, "c");
@@ -162,7 +164,7 @@ describe("the keys of a deployment", () => {
     expect(await harness.redis.exists(counters, queue)).toBe(0);
   });
 
-  it("make room for client cutoffs when those before cover nothing any more", async () => {
+  it("stop counting client cutoffs once every session that they could cover has expired", async () => {
     await world.create({ policy: { absoluteTimeoutMs: 60_000 } });
     await world.revokeTenant({ clientId: "web" });
     await world.revokeTenant({ clientId: "app", createdBeforeMs: START_MS });
@@ -179,7 +181,7 @@ describe("the keys of a deployment", () => {
     expect(await counts()).toEqual([]);
   });
 
-  it("remember a request for ten minutes of the partition's time, and not one more", async () => {
+  it("retain an idempotency record for exactly ten minutes of the partition's time", async () => {
     const session = await world.create({ policy: { idleTimeoutMs: 0 } });
     await world.update(session, { request: request("update") });
 
@@ -192,7 +194,7 @@ describe("the keys of a deployment", () => {
     expect(late).toEqual({ kind: "version-conflict", version: 2 });
   });
 
-  it("expire only after the absolute deadline and the longer of retention and recovery", async () => {
+  it("keep a session record until its absolute deadline plus the longer of retention and recovery window", async () => {
     const { sessionId } = await world.create({
       policy: { absoluteTimeoutMs: 60_000, retentionMs: 5_000, recoveryWindowMs: 7_000 },
     });
@@ -203,7 +205,7 @@ describe("the keys of a deployment", () => {
     expect(await harness.redis.pexpiretime(key)).toBe(START_MS + 67_000);
   });
 
-  it("keep an index clean whose record the TTL took before the reaper came", async () => {
+  it("include no leftover index or cutoff if a record's TTL expired before the reaper ran", async () => {
     const { sessionId } = await world.create();
     await world.revokeSubject();
     await harness.redis.del(harness.keys.session(PARTITION, sessionId));
@@ -217,7 +219,7 @@ describe("the keys of a deployment", () => {
     expect(head.filter((field) => field.startsWith("cut:"))).toEqual([]);
   });
 
-  it("tell the memory that a session of 700 bytes takes", async () => {
+  it("use more than 700 bytes for a session with 700 bytes of data (prints the measured size)", async () => {
     const { sessionId } = await world.create({
       policy: { binding: { ipAddress: "warn", userAgent: "enforce", deviceId: "off" } },
       facts: Buffer.alloc(700, 1),
@@ -232,7 +234,10 @@ describe("the keys of a deployment", () => {
   });
 });
 
-/** Everything that can be in the data, once. */
+/**
+ * Runs a sequence of operations that writes sessions, indexes, events, cutoffs and idempotency
+ * records.
+ */
 async function liveALife(world: World): Promise<void> {
   const first = await world.create({ request: request("create"), recoveryDigest: "ab".repeat(32) });
   const second = await world.rotate(first, "periodic", { request: request("rotate") });
@@ -250,7 +255,7 @@ async function liveALife(world: World): Promise<void> {
   await world.store.sessions.reap(PARTITION, 100);
 }
 
-/** Every value and field of every key, as text. */
+/** Returns every field name and value of every key, as strings. */
 async function everythingStored({ redis, namespace }: RedisHarness): Promise<readonly string[]> {
   const texts: string[] = [];
   for (const key of await keysOf(redis, namespace)) {
@@ -274,7 +279,9 @@ async function everythingStored({ redis, namespace }: RedisHarness): Promise<rea
   return texts;
 }
 
-/** CRC-16/XMODEM, as the cluster specification says. */
+/**
+ * Computes the hash slot of a tag with CRC-16/XMODEM, as the Redis Cluster specification defines.
+ */
 function slotOf(tag: string): number {
   let crc = 0;
   for (const byte of Buffer.from(tag)) {

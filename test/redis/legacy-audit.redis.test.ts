@@ -35,7 +35,10 @@ afterEach(async () => {
   await world.close();
 });
 
-/** `append_audit` of commit 12c9e9ef, with the instant and the fields as arguments. */
+/**
+ * The Lua function `append_audit` of commit 12c9e9ef, changed to take the time and the fields as
+ * arguments.
+ */
 const APPEND_LEGACY = `
 local last = redis.call('HGET', KEYS[1], 'audit')
 local content, fields = { last and string.match(last, ' (%x+)$') or '', ARGV[1] }, { unpack(ARGV, 2) }
@@ -60,7 +63,10 @@ async function appendCurrent(atMs: number): Promise<void> {
   await world.create({ subject: "", audit: AUDIT });
 }
 
-/** Lists the subjects on all pages, newest first. A current entry has none, and shows as "now". */
+/**
+ * Lists the subjects of the audit entries on all pages, newest first. An entry in the current
+ * format has no subject in these tests, and appears as "now".
+ */
 async function list(request: Partial<ListAuditEventsRequest> = {}): Promise<readonly string[]> {
   const subjects: string[] = [];
   let pageToken = "";
@@ -86,7 +92,7 @@ function subjectsOf(batch: ExportBatch | undefined): readonly string[] | undefin
   return batch?.entries.map(({ subject }) => (subject === "" ? "now" : subject));
 }
 
-describe("listing", () => {
+describe("listing an audit trail that has legacy entries", () => {
   it.each([1, 2, 3, 50])("merges both formats by time, in pages of %i", async (pageSize) => {
     await appendLegacy(1, "a");
     await appendCurrent(2);
@@ -100,7 +106,7 @@ describe("listing", () => {
     expect(await list({ pageSize })).toEqual(["d", "now", "c", "b", "now", "now", "now", "a"]);
   });
 
-  it("has every entry of one millisecond, as a clock that was set back leaves them", async () => {
+  it("returns all of 1,100 entries that share one millisecond, as after a clock was set back", async () => {
     const subjects = Array.from({ length: 1_100 }, (_, index) => String(index));
     await Promise.all(subjects.map((subject) => appendLegacy(1, subject)));
 
@@ -119,7 +125,7 @@ describe("listing", () => {
   });
 });
 
-describe("the export", () => {
+describe("the export of legacy audit entries", () => {
   it("repeats a batch until it is acknowledged, and misses no late entry", async () => {
     await appendCurrent(9);
     const current = await exportAfter();
@@ -180,7 +186,7 @@ describe("the reaper", () => {
   });
 });
 
-describe("52 entries of the first release", () => {
+describe("52 audit entries written by the first release", () => {
   const subjects = Array.from({ length: 52 }, (_, index) => `zoë-${index}`);
 
   beforeEach(async () => {

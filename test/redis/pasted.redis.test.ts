@@ -31,7 +31,7 @@ function paste(text: string): Child {
   return shell;
 }
 
-/** The program that the banner shows, with the command that runs it. */
+/** Extracts the example program from the banner, with the command that runs it. */
 function programOf({ stdout }: Child): string {
   return /^node --conditions[\s\S]*?^END$/m.exec(stdout)?.[0] ?? "";
 }

@@ -1,4 +1,4 @@
-// Redis only: what the doctor refuses of a Redis, an authority refuses at its start.
+// Checks that an authority refuses to start on a Redis that fails the preflight check.
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { UnsafeRedisError } from "#server/store/redis/doctor/preflight.js";
@@ -18,7 +18,7 @@ import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.j
 const SAFE = { appendonly: "yes", maxmemory: "64mb" };
 const UNSAFE = { "maxmemory-policy": "allkeys-lru", appendonly: "no", save: "" };
 const PATIENCE = { timeoutMs: 20_000, intervalMs: 50 };
-/** Before the look that comes every minute. */
+/** A time limit that ends before the periodic check of Redis, which runs every minute. */
 const SOON_MS = 50_000;
 const cleanups: (() => Promise<unknown>)[] = [];
 
@@ -43,7 +43,7 @@ function adminOf(server: RedisServer): Redis {
   return admin;
 }
 
-/** A store, not started, and its log. */
+/** Creates a store without starting it, and returns it with its log and its clock. */
 function storeOf(
   url: string,
   options: Partial<RedisStoreOptions> = {},
@@ -66,7 +66,7 @@ function storeOf(
   return { store, log, clock };
 }
 
-/** The warnings of a log, as one text. */
+/** Joins the warning messages of a log into one string. */
 function warnings({ entries }: CollectedLog): string {
   return entries
     .filter(({ level }) => level === "warn")
@@ -124,7 +124,7 @@ describe("the store's preflight check of Redis", () => {
   it.each([
     ["eviction-policy", { "maxmemory-policy": "volatile-lru" }],
     ["eviction-policy", UNSAFE],
-  ])("refuses %s and names nothing else, S-36", async (check, config) => {
+  ])("refuses to start and names only the failed check %s, S-36", async (check, config) => {
     const server = await startServer({ ...SAFE, ...config });
 
     const refusal = storeOf(server.url).store.start();
@@ -141,7 +141,7 @@ describe("the store's preflight check of Redis", () => {
     expect(store.condition().unfitChecks).toEqual(["persistence"]);
   });
 
-  it("lets a fit one pass without a word", async () => {
+  it("logs no warning for a safely configured Redis", async () => {
     const { store, log } = storeOf((await startServer()).url);
 
     await store.start();
@@ -150,7 +150,7 @@ describe("the store's preflight check of Redis", () => {
     expect(store.condition().unfitChecks).toEqual([]);
   });
 
-  it("lets snapshots alone pass: the doctor warns, and refuses nothing", async () => {
+  it("logs no warning for a Redis that persists with snapshots only", async () => {
     const { store, log } = storeOf((await startServer({ save: "900 1" })).url);
 
     await store.start();
@@ -158,7 +158,7 @@ describe("the store's preflight check of Redis", () => {
     expect(warnings(log)).toBe("");
   });
 
-  it("lets a replica pass, which answers nothing and may be a primary soon", async () => {
+  it("accepts a Redis replica, which may soon be promoted to primary", async () => {
     const primary = await startServer();
     const server = await startServer({ ...SAFE, replicaof: `127.0.0.1 ${primary.port}` });
     const { store } = storeOf(server.url);
@@ -181,7 +181,7 @@ describe("the store's preflight check of Redis", () => {
     );
   });
 
-  it("still refuses what INFO tells where settings cannot be checked", async () => {
+  it("still refuses an unsafe eviction policy that INFO shows if CONFIG is denied", async () => {
     const server = await startServer({ ...SAFE, "maxmemory-policy": "allkeys-lru" });
     await adminOf(server).call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-config");
 
@@ -236,7 +236,10 @@ describe("the store's preflight check of Redis", () => {
 });
 
 describe("a running store", () => {
-  /** Lets time go by in steps, at most `withinMs`, until the store says of its Redis what it should. */
+  /**
+   * Advances the clock in steps, by at most `withinMs` in total, until the store reports exactly
+   * `checks` as failed.
+   */
   async function untilUnfit(
     { store, clock }: Pick<ReturnType<typeof storeOf>, "store" | "clock">,
     checks: readonly string[],
@@ -284,7 +287,9 @@ describe("a running store", () => {
       await cluster.stop();
     });
 
-    /** Reads every partition, as an authority does: that is how the driver learns of new nodes. */
+    /**
+     * Reads every partition, as an authority does, so that the Redis driver discovers new nodes.
+     */
     async function readAll(store: Store): Promise<void> {
       await eventually(async () => {
         for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
@@ -306,7 +311,7 @@ describe("a running store", () => {
       await second?.config("SET", "maxmemory-policy", "noeviction");
     });
 
-    it("looks again at a node that comes back, and gives it the scripts", async () => {
+    it("checks a node again after a reconnect, and reloads the Lua scripts on it", async () => {
       const [, second] = cluster.admins;
       const watched = storeOf(cluster.url, { reapIntervalMs: 1_000 });
       await watched.store.start();
@@ -326,7 +331,7 @@ describe("a running store", () => {
       await second?.config("SET", "maxmemory-policy", "noeviction");
     });
 
-    it("looks at a replica that becomes a primary", async () => {
+    it("checks a Redis replica when it becomes a primary", async () => {
       const replica = await cluster.addReplica({ ...SAFE, "maxmemory-policy": "allkeys-lru" });
       const watched = storeOf(cluster.url, { reapIntervalMs: 1_000 });
       await watched.store.start();

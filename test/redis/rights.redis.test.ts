@@ -1,4 +1,4 @@
-// Redis only: each right that the user lacks is named in one line of the log (S-33).
+// Checks that the store logs one line that names each permission its Redis user lacks (S-33).
 
 import { readFileSync } from "node:fs";
 
@@ -17,7 +17,7 @@ import { startRedisCluster } from "../support/redis-cluster.js";
 
 const COMMANDS = RIGHTS.filter((word) => word.startsWith("+")).map((word) => word.slice(1));
 
-describe("a user in Redis", () => {
+describe("the store's Redis user", () => {
   let restricted: RestrictedRedis;
 
   beforeAll(async () => {
@@ -49,7 +49,7 @@ describe("a user in Redis", () => {
     return { store: storeOf(url.href, options), proxy };
   }
 
-  /** Connects a store, and returns its log once `isThere` of it. */
+  /** Starts a store, waits until `isThere` returns true for its log, and returns the log. */
   async function logUntil(
     isThere: (log: CollectedLog) => boolean | Promise<boolean>,
   ): Promise<CollectedLog> {
@@ -69,7 +69,10 @@ describe("a user in Redis", () => {
     return entries.flatMap(({ fields }) => ("denied" in fields ? [fields["denied"]] : []));
   }
 
-  /** Advances the clock enough for the reaper, and too little for the check of every minute. */
+  /**
+   * Advances the clock until a denied command is logged. The steps are large enough to run the
+   * reaper, but too small to reach the check that runs every minute.
+   */
   async function untilDenied(log: CollectedLog, clock: ManualClock): Promise<void> {
     await eventually(() => {
       clock.advance(2);
@@ -77,17 +80,20 @@ describe("a user in Redis", () => {
     });
   }
 
-  it.each(COMMANDS)("without %s is told so, by its name", async (command) => {
-    await restricted.change(`-${command}`);
+  it.each(COMMANDS)(
+    "causes one log line that names the command if it may not run %s",
+    async (command) => {
+      await restricted.change(`-${command}`);
 
-    const log = await logUntil((each) => deniedIn(each).length > 0);
+      const log = await logUntil((each) => deniedIn(each).length > 0);
 
-    await restricted.change(`+${command}`);
-    const name = command.replace("|", " ").toUpperCase();
-    expect(deniedIn(log)).toEqual([
-      /SUBSCRIBE|PUBLISH/.test(name) ? `${name} trights:nudge` : name,
-    ]);
-  });
+      await restricted.change(`+${command}`);
+      const name = command.replace("|", " ").toUpperCase();
+      expect(deniedIn(log)).toEqual([
+        /SUBSCRIBE|PUBLISH/.test(name) ? `${name} trights:nudge` : name,
+      ]);
+    },
+  );
 
   it("gets one warning if SUBSCRIBE is denied before the main connection is ready", async () => {
     await restricted.change("-subscribe");
@@ -132,7 +138,7 @@ describe("a user in Redis", () => {
     expect(deniedIn(log)).toEqual(["ZSCAN"]);
   });
 
-  it("without the channel is told so", async () => {
+  it("causes one log line that names the Pub/Sub channel if it may not use that channel", async () => {
     await restricted.change("resetchannels");
 
     const log = await logUntil((each) => deniedIn(each).length > 0);
@@ -141,7 +147,7 @@ describe("a user in Redis", () => {
     expect(deniedIn(log)).toEqual(["PUBLISH trights:nudge, SUBSCRIBE trights:nudge"]);
   });
 
-  it("without the keys is told so", async () => {
+  it("causes one log line if it may not access the store's keys", async () => {
     await restricted.change("resetkeys", "~other:*");
 
     const log = await logUntil((each) => deniedIn(each).length > 0);
@@ -150,7 +156,7 @@ describe("a user in Redis", () => {
     expect(deniedIn(log)).toHaveLength(1);
   });
 
-  it("has as many connections as the operator's page says", async () => {
+  it("has as many connections as docs/operations/deploy.md states", async () => {
     const page = readFileSync(`${ROOT}docs/operations/deploy.md`, "utf8");
     const [, documented] = /^\| the authority +\| Redis[^|]+\| (\d+), /m.exec(page) ?? [];
     let clients: readonly string[] = [];
@@ -163,7 +169,7 @@ describe("a user in Redis", () => {
     expect(clients).toHaveLength(Number(documented));
   });
 
-  it("is logged again once the missing permission is granted", async () => {
+  it("causes another log line once the missing permission is granted", async () => {
     await restricted.change("-publish");
     const clock = new ManualClock();
     const log = new CollectedLog();
@@ -181,7 +187,7 @@ describe("a user in Redis", () => {
     expect(deniedIn(log)).toHaveLength(1);
   });
 
-  it("of one node in a cluster is told what that node denies", async () => {
+  it("causes a log line that names a command that only one cluster node denies", async () => {
     const cluster = await startRedisCluster();
     for (const admin of cluster.admins) {
       await admin.call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all");
@@ -200,7 +206,7 @@ describe("a user in Redis", () => {
     expect(deniedIn(log)).toEqual(["ZSCAN"]);
   });
 
-  it("with all of them is told of nothing", async () => {
+  it("causes no log line about denied commands if it has every documented permission", async () => {
     const log = await logUntil(() => true);
 
     expect(deniedIn(log)).toEqual([]);

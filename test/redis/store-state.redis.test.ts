@@ -1,4 +1,4 @@
-// Redis only: the log has one line with the reason for each change of the way to Redis.
+// Checks that the store logs one line, with the reason, each time Redis's availability changes.
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
@@ -21,7 +21,7 @@ afterEach(async () => {
 });
 
 async function startServer(config: Readonly<Record<string, string>> = {}): Promise<RedisServer> {
-  // Fit for sessions, or the log would say so.
+  // Enable snapshots, because the store would log a warning about a Redis without persistence.
   const server = await startRedisServer({ config: { save: "900 1", ...config } });
   cleanups.push(async () => {
     await server.stop();
@@ -29,7 +29,7 @@ async function startServer(config: Readonly<Record<string, string>> = {}): Promi
   return server;
 }
 
-/** A store whose log is kept, and whose every partition a test reads as an authority does. */
+/** A store with a collected log. Tests read all of its partitions, as an authority does. */
 class WatchedStore {
   readonly clock = new ManualClock();
   readonly log = new CollectedLog();
@@ -52,14 +52,14 @@ class WatchedStore {
     });
   }
 
-  /** The reason of each line about the way to Redis, "well" where there is none. */
+  /** The reason in each log line about Redis's availability, or "well" if Redis is available. */
   get told(): readonly unknown[] {
     return this.log.entries
       .filter(({ fields }) => "reason" in fields || "afterMs" in fields)
       .map(({ fields }) => fields["reason"] ?? "well");
   }
 
-  /** Reads every partition until the log has that many lines. */
+  /** Reads every partition repeatedly until at least `lines` availability lines are logged. */
   async readUntil(lines: number): Promise<void> {
     await eventually(async () => {
       await this.readAll();
@@ -78,7 +78,7 @@ class WatchedStore {
   }
 }
 
-describe("the log of the way to Redis", () => {
+describe("the store's logging of Redis availability", () => {
   it("logs why Redis became unreachable, and how long it took to return", async () => {
     const server = await startServer();
     const watched = new WatchedStore(server.url);
@@ -102,7 +102,7 @@ describe("the log of the way to Redis", () => {
     });
   });
 
-  it("has the truth as its last word, however often Redis went and came", async () => {
+  it("eventually logs the current state, even after repeated outages hit the log's rate limit", async () => {
     const server = await startServer();
     const watched = new WatchedStore(server.url);
     await watched.store.start();
@@ -124,7 +124,7 @@ describe("the log of the way to Redis", () => {
     expect(watched.told.at(-1)).toBe("well");
   });
 
-  describe.each(REDIS_KINDS)("of a Redis that is reached as %s", (kind) => {
+  describe.each(REDIS_KINDS)("with Redis deployed as %s", (kind) => {
     async function start(config: Readonly<Record<string, string>> = {}): Promise<RedisOfKind> {
       const redis = await startRedisOfKind(kind, { save: "900 1", ...config });
       cleanups.push(async () => {
@@ -136,7 +136,7 @@ describe("the log of the way to Redis", () => {
     it.each([
       ["WRONGPASS", ":hunter3@"],
       ["NOAUTH", ""],
-    ])("says %s once, at its start, and never the password", async (reason, login) => {
+    ])("logs %s once at startup, and never the password", async (reason, login) => {
       const redis = await start({ requirepass: "hunter2" });
       const watched = new WatchedStore(redis.url(login));
 
@@ -148,7 +148,7 @@ describe("the log of the way to Redis", () => {
       expect(JSON.stringify(watched.log.entries)).not.toMatch(/hunter/);
     });
 
-    it("says ECONNREFUSED once while it is away", async () => {
+    it("logs ECONNREFUSED once while Redis is down", async () => {
       const redis = await start();
       const watched = new WatchedStore(redis.url());
       await watched.store.start();
@@ -163,12 +163,12 @@ describe("the log of the way to Redis", () => {
         return watched.told.length > 2 && watched.told.at(-1) === "well";
       });
 
-      // The node of a cluster may say for a moment after its start that the cluster is down.
+      // A cluster node may briefly reply CLUSTERDOWN after it starts.
       const told = watched.told.filter((reason) => reason !== "CLUSTERDOWN");
       expect(told).toEqual(["well", "ECONNREFUSED", "well"]);
     });
 
-    it("says NOPERM once, and which command the user may not run", async () => {
+    it("logs NOPERM once, and names the command that the Redis user may not run", async () => {
       const redis = await start();
       const admin = new Redis(redis.server.url);
       await admin.call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-hset");
@@ -187,7 +187,7 @@ describe("the log of the way to Redis", () => {
     });
   });
 
-  it("says READONLY of a primary that has become a replica, however often it is left", async () => {
+  it("logs READONLY once if the primary becomes a Redis replica, however many requests fail", async () => {
     const [primary, server] = await Promise.all([startServer(), startServer()]);
     const admin = new Redis(server.url);
     cleanups.push(async () => {
@@ -210,7 +210,7 @@ describe("the log of the way to Redis", () => {
     expect(warnings).toEqual([]);
   });
 
-  it("says LOADING while Redis reads its data", async () => {
+  it("logs LOADING while Redis loads its data", async () => {
     const server = await startServer({ "enable-debug-command": "yes" });
     const admin = new Redis(server.url);
     cleanups.push(async () => {
@@ -220,7 +220,7 @@ describe("the log of the way to Redis", () => {
     const watched = new WatchedStore(server.url);
     await watched.store.start();
     await watched.readUntil(1);
-    // It loads for as long as the test needs: the delay of a key ends below.
+    // Slow down loading, so that it lasts until the test resets key-load-delay below.
     await admin.call("DEBUG", "POPULATE", "20000");
     await admin.config("SET", "key-load-delay", "1500");
     await admin.save();
@@ -244,7 +244,7 @@ describe("the log of the way to Redis", () => {
     expect(watched.told.at(-1)).toBe("well");
   });
 
-  it("says TIMEOUT of a Redis that is frozen", async () => {
+  it("logs TIMEOUT if Redis is frozen", async () => {
     const server = await startServer();
     const watched = new WatchedStore(server.url, { commandTimeoutMs: 100 });
     await watched.store.start();
@@ -257,7 +257,7 @@ describe("the log of the way to Redis", () => {
     expect(watched.told[1]).toBe("TIMEOUT");
   });
 
-  it("says OOM while new sessions are refused", async () => {
+  it("logs OOM while Redis rejects writes at its memory limit", async () => {
     const server = await startServer();
     const watched = new WatchedStore(server.url);
     await watched.store.start();
@@ -277,17 +277,20 @@ describe("the log of the way to Redis", () => {
   it.each([
     ["redis+cluster", "ECONNREFUSED", ""],
     ["redis+sentinel", "NO_SENTINEL", "/main"],
-  ])("of %s says %s where none is there, and nothing more", async (scheme, reason, name) => {
-    const watched = new WatchedStore(`${scheme}://127.0.0.1:${await freePort()}${name}`);
+  ])(
+    "with a %s URL logs only %s if nothing listens at the address",
+    async (scheme, reason, name) => {
+      const watched = new WatchedStore(`${scheme}://127.0.0.1:${await freePort()}${name}`);
 
-    await watched.store.start();
-    await watched.readAll();
+      await watched.store.start();
+      await watched.readAll();
 
-    expect(watched.told).toEqual([reason]);
-  });
+      expect(watched.told).toEqual([reason]);
+    },
+  );
 });
 
-describe("what an authority writes to stderr", () => {
+describe("the stderr output of an authority", () => {
   function startAuthority(redisUrl: string): Child {
     return startChild("server/src/main.ts", {
       env: {
@@ -298,7 +301,7 @@ describe("what an authority writes to stderr", () => {
     });
   }
 
-  /** Ends an authority; returns the entries of its log, which is all that it wrote. */
+  /** Stops an authority, and parses each line of its stderr as a JSON log entry. */
   async function entriesOf(child: Child): Promise<readonly Readonly<Record<string, unknown>>[]> {
     await child.kill("SIGTERM");
     return child.stderr
@@ -308,7 +311,7 @@ describe("what an authority writes to stderr", () => {
   }
 
   it.each(REDIS_KINDS)(
-    "is lines of its log, of a Redis (%s) that shuts it out, goes and comes back",
+    "has only JSON log lines while Redis (%s) rejects the password, stops and restarts",
     async (kind) => {
       const redis = await startRedisOfKind(kind, { requirepass: "hunter2" });
       cleanups.push(async () => {
@@ -336,8 +339,9 @@ describe("what an authority writes to stderr", () => {
     },
   );
 
-  it("is lines of its log also where Node warns, and the warning's text is in none", async () => {
-    // In two parts, because the program is in the warning's trace as the name of its own file.
+  it("has only JSON log lines if Node emits a warning, and omits the warning's text", async () => {
+    // The secret is split in two, because this program's source is also its file name (a data:
+    // URL), which appears in the warning's stack trace.
     const warn = "process.on('SIGUSR2',()=>process.emitWarning('hunt'+'er5'))";
     const child = startChild("server/src/main.ts", {
       env: { COATCHECK_LISTEN: "127.0.0.1:0" },
@@ -353,7 +357,7 @@ describe("what an authority writes to stderr", () => {
     expect(child.stderr).not.toMatch(/hunter/);
   });
 
-  it("is lines of its log also where the driver prints that no password was asked for", async () => {
+  it("has only JSON log lines if the Redis driver warns that Redis needs no password", async () => {
     const redis = await startRedisOfKind("cluster");
     cleanups.push(async () => {
       await redis.stop();

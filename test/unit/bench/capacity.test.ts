@@ -47,12 +47,12 @@ describe("the capacity page", () => {
     expect(redisBytes(constants, 3_600)).toEqual({ live: 360e3, passing: 120e3, audit: 64e6 });
   });
 
-  it("names the scenario that has to be run", () => {
+  it("names the benchmark to run if its results are missing", () => {
     expect(() => readConstants({})).toThrow("npm run bench -- ghz/calls");
   });
 });
 
-describe("the slope of a soak", () => {
+describe("the slope fitted to the readings of a soak test", () => {
   it("equals the rate of a steady leak", () => {
     const points = Array.from({ length: 40 }, (_none, x) => ({ x, y: 100 + 2 * x }));
 

@@ -24,7 +24,7 @@ function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () =>
   };
 }
 
-describe("the outcome check of a load", () => {
+describe("the outcome check of a load test", () => {
   it("requires the expected counters to rise by the exact amount, and no other counter to rise", () => {
     expect(checking({ after: { VALID: 15, REVOKED: 1 } })).not.toThrow();
     expect(checking({ after: { VALID: 14 } })).toThrow("VALID rose by 9 instead of 10");

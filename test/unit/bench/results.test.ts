@@ -23,7 +23,7 @@ function result(figure: Partial<Figure> = {}, rest: Partial<Result> = {}): Resul
   };
 }
 
-describe("the comparison of two results", () => {
+describe("the comparison of two benchmark results", () => {
   it.each<[string, Partial<Figure>, string, number]>([
     ["a ratio that fell", { samples: [79, 80, 81] }, "REGRESSION s: f: worse", 1],
     ["a ratio that rose", { samples: [119, 120, 121] }, "s: f: better", 0],
@@ -32,7 +32,7 @@ describe("the comparison of two results", () => {
     ["rounds that overlap", { samples: [79, 80, 100] }, "Figures compared", 0],
     ["a single round", { samples: [50] }, "too few rounds", 0],
     ["a ratio that is gone", { name: "other" }, "gone", 1],
-  ])("judges %s", (...[, figure, firstLine, count]) => {
+  ])("reports the expected verdict for %s", (...[, figure, firstLine, count]) => {
     const { lines, regressions } = compare({ s: result() }, { s: result(figure) });
 
     expect(lines[0]).toContain(firstLine);
@@ -61,8 +61,8 @@ describe("the comparison of two results", () => {
   });
 });
 
-describe("recorded results", () => {
-  it("are updated one scenario at a time, and a failure loses nothing", () => {
+describe("recorded benchmark results", () => {
+  it("are updated one scenario at a time, and a failed run keeps the earlier figures", () => {
     const folder = mkdtempSync(join(tmpdir(), "coatcheck-results-"));
     onTestFinished(() => {
       rmSync(folder, { recursive: true });
@@ -79,7 +79,7 @@ describe("recorded results", () => {
     });
   });
 
-  it("reach a target by their median", () => {
+  it("meet or miss a target according to the median of their samples", () => {
     const targets = [{ atLeast: 100 }, { atLeast: 101 }, { atMost: 100 }, { atMost: 99 }, {}];
 
     expect(targets.map((target) => formatVerdict({ ...FIGURE, target }))).toEqual([

@@ -34,18 +34,22 @@ import { session } from "./support/fixtures.js";
 import { madeUpToken } from "./support/made-up-token.js";
 
 /*
- * Every public function and every option of it, with every odd kind of value. The options
- * come from the tables that are checked at run time, so that a new one is here by itself; the
- * functions from the type of the client, so that a new one does not compile without a row.
+ * Calls every public SDK function with many kinds of unexpected values in each argument and option.
+ * The options come from the tables that the SDK validates against at run time, so a new option is
+ * covered automatically. The functions come from the client's type, so a new function does not
+ * compile until it has a row here.
  *
- * What comes out, an answer or an error, is of the contract, and the secret that went in is
- * in none of it, nor in a log line, the status or a metric's name.
+ * Each call must return a result or throw one of the SDK's own error classes. A secret that was
+ * passed in must not appear in the result, the error, the log or the client's status.
  */
 
-/** A live token in the wrong place. It is another than the one that the client knows. */
+/**
+ * A well-formed token to pass where no token belongs. It differs from the token that the client has
+ * cached.
+ */
 const { token: SECRET } = madeUpToken(7);
 
-/** Values that no option takes, and a few that some do. */
+/** The values to try. Most are invalid for every option, and a few are valid for some. */
 const ODD: Readonly<Record<string, () => unknown>> = {
   undefined: () => undefined,
   null: () => null,
@@ -106,7 +110,7 @@ const ODD: Readonly<Record<string, () => unknown>> = {
   "a text that is half a character": () => "\ud800",
 };
 
-/** Wraps a value so that whoever looks at it is thrown at. */
+/** Wraps a value in a proxy that throws on every access. */
 function hostile(value: object): unknown {
   const traps = Object.fromEntries(
     Object.getOwnPropertyNames(Reflect).map((trap) => [
@@ -121,7 +125,10 @@ function hostile(value: object): unknown {
 
 type Call = (client: SessionClient, value: unknown) => unknown;
 
-/** The calls that put a value in each place of a function: its arguments, and each option. */
+/**
+ * Builds one call that passes a value as the whole options object, and one call for each option in
+ * `shape`.
+ */
 function places(
   shape: object,
   call: (client: SessionClient, options: unknown) => unknown,
@@ -134,12 +141,12 @@ function places(
   return calls;
 }
 
-// A value as JavaScript passes it, whatever the types say.
+// Casts a value so that it can be passed regardless of the declared type, as in plain JavaScript.
 function like(value: unknown): never {
   return value as never;
 }
 
-/** Each function with the places that a value can be put in. */
+/** For each function of the client, one call per argument or option that can receive a value. */
 const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
   validate: {
     token: (client, value) => client.validate(like(value)),
@@ -226,19 +233,19 @@ const ROWS = Object.entries(FUNCTIONS).flatMap(([name, calls]) =>
   Object.entries(calls).map(([place, call]) => ({ name, place, call })),
 );
 
-/** Everything of a value that a log line or an error report could show. */
+/** Renders a value in every form in which a log line or an error report could show it. */
 function shown(value: unknown): string {
   const parts = [inspect(value, { depth: 8, showHidden: true, maxStringLength: null })];
   try {
     parts.push(String(value), JSON.stringify(value));
   } catch {
-    // A value that cannot be text shows nothing.
+    // Ignore a value that cannot be converted to a string, because it reveals nothing that way.
   }
   if (value instanceof Error) parts.push(value.message, value.stack ?? "", shown(value.cause));
   return parts.join("\n");
 }
 
-/** The secret, or enough of it to find it again, as text or as bytes. */
+/** True if the string contains the secret's random part or a prefix of it, as text or in hex. */
 function holdsSecret(text: string): boolean {
   const random = SECRET.slice(28, 71);
   return [random, random.slice(0, 16), Buffer.from(random).toString("hex").slice(0, 32)].some(
@@ -246,7 +253,7 @@ function holdsSecret(text: string): boolean {
   );
 }
 
-describe("odd input", () => {
+describe("unexpected input to the SDK", () => {
   let bench: Awaited<ReturnType<typeof createBench>>;
   let logged: unknown[] = [];
 
@@ -267,27 +274,32 @@ describe("odd input", () => {
     await bench.client.close();
   });
 
-  it.each(ROWS)("to $name, as $place, ends in the contract and shows no secret", async (row) => {
-    for (const [kind, value] of Object.entries(ODD)) {
-      const came = await outcomeOf(row.call, value());
-      const place = `${kind}: ${shown(came).slice(0, 300)}`;
+  it.each(ROWS)(
+    "passed to $name as $place gives a result or an SDK error, and leaks no secret",
+    async (row) => {
+      for (const [kind, value] of Object.entries(ODD)) {
+        const came = await outcomeOf(row.call, value());
+        const place = `${kind}: ${shown(came).slice(0, 300)}`;
 
-      if (came instanceof Error) {
-        expect(["InvalidArgumentError", "SessionAuthorityError"], place).toContain(came.name);
-        expect(came.stack, place).not.toContain("Error: Cannot read properties");
+        if (came instanceof Error) {
+          expect(["InvalidArgumentError", "SessionAuthorityError"], place).toContain(came.name);
+          expect(came.stack, place).not.toContain("Error: Cannot read properties");
+        }
+        expect(holdsSecret(shown(came)), place).toBe(false);
+        expect(holdsSecret(shown(logged)), place).toBe(false);
+        expect(holdsSecret(shown(bench.client.status())), place).toBe(false);
       }
-      expect(holdsSecret(shown(came)), place).toBe(false);
-      expect(holdsSecret(shown(logged)), place).toBe(false);
-      expect(holdsSecret(shown(bench.client.status())), place).toBe(false);
-    }
-  });
+    },
+  );
 
-  /** Returns what a call answers or throws. A question on its way is answered, so that it ends. */
+  /**
+   * Returns a call's result or error. Responds to pending validations so that the call can finish.
+   */
   async function outcomeOf(call: Call, value: unknown): Promise<unknown> {
     try {
       const running = Promise.resolve(call(bench.client, value));
       const answered = running.catch((thrown: unknown) => thrown);
-      // An answer about another session is asked for again, three times in all.
+      // The SDK retries a response that is about another session, up to three attempts in total.
       for (let turns = 0; turns < 4; turns += 1) {
         for (const { reply } of bench.transport.validations) reply.resolve(yes());
         await bench.clock.advanceAsync(0);
@@ -298,28 +310,34 @@ describe("odd input", () => {
     }
   }
 
-  it.each([undefined, null, ""])("as a token is none, where it is %j", async (nothing) => {
-    const none = { kind: "invalid", outcome: "no-token" };
+  it.each([undefined, null, ""])(
+    "gives the outcome no-token if the token is %j",
+    async (nothing) => {
+      const none = { kind: "invalid", outcome: "no-token" };
 
-    expect(await bench.client.validate(nothing)).toEqual(none);
-    expect(bench.client.peek(nothing)).toEqual(none);
-    expect(bench.client.follow(nothing).signal.reason).toEqual(none);
-  });
+      expect(await bench.client.validate(nothing)).toEqual(none);
+      expect(bench.client.peek(nothing)).toEqual(none);
+      expect(bench.client.follow(nothing).signal.reason).toEqual(none);
+    },
+  );
 
   it.each(
     Object.keys(ODD).filter((kind) => !["undefined", "null", "an empty text"].includes(kind)),
-  )("as a token is malformed, or a token, and never an error: %s", async (kind) => {
-    const value = ODD[kind]?.() as never;
-    const isToken = kind === "a live token" || kind === "a Token";
-    if (isToken) return;
-    const malformed = { kind: "invalid", outcome: "malformed" };
-    const before = bench.transport.validations.length;
+  )(
+    "in place of a token never throws, and is malformed unless it is a real token: %s",
+    async (kind) => {
+      const value = ODD[kind]?.() as never;
+      const isToken = kind === "a live token" || kind === "a Token";
+      if (isToken) return;
+      const malformed = { kind: "invalid", outcome: "malformed" };
+      const before = bench.transport.validations.length;
 
-    expect(await bench.client.validate(value)).toEqual(malformed);
-    expect(bench.client.peek(value)).toEqual(malformed);
-    expect(bench.client.follow(value).signal.reason).toEqual(malformed);
-    expect(bench.transport.validations.length).toBe(before);
-  });
+      expect(await bench.client.validate(value)).toEqual(malformed);
+      expect(bench.client.peek(value)).toEqual(malformed);
+      expect(bench.client.follow(value).signal.reason).toEqual(malformed);
+      expect(bench.transport.validations.length).toBe(before);
+    },
+  );
 
   it("is rejected with the option's name before anything is sent", async () => {
     const { client, transport } = bench;
@@ -417,7 +435,7 @@ describe("odd input", () => {
     },
   );
 
-  it("that is missing is refused where its absence would mean more", async () => {
+  it("is rejected if ignoring an undefined or empty option would drop a restriction", async () => {
     const { client, transport } = bench;
     const missing: [string, () => Promise<unknown>][] = [
       ["deviceId", () => client.revokeSubject("ada", like({ deviceId: undefined }))],
@@ -453,7 +471,7 @@ describe("odd input", () => {
     expect([transport.creates, transport.revokes, transport.reads]).toEqual([[], [], []]);
   });
 
-  it("of a request, where a binding is presented, is no text and never the same", async () => {
+  it("as the device id of a binding gives binding-mismatch, and is not coerced to a string", async () => {
     const device = { id: "7", name: "", ipAddress: "", userAgent: "" };
     const bindingPolicy = { ipAddress: "off", userAgent: "off", deviceId: "enforce" } as const;
     const bound = session({ sessionId: SESSION_ID, device, bindingPolicy });
@@ -468,14 +486,14 @@ describe("odd input", () => {
     }
   });
 
-  it("as an empty Token is no token, wherever one is taken", async () => {
+  it("gives the outcome no-token in validate and follow if it is an empty Token", async () => {
     const none = { kind: "invalid", outcome: "no-token" };
 
     expect(await bench.client.validate(new Token(""))).toEqual(none);
     expect(bench.client.follow(new Token("")).signal.reason).toEqual(none);
   });
 
-  it("that a listener throws is logged by its class, without its message", async () => {
+  it("in the form of an error from a listener is logged by its class, without its message", async () => {
     bench.client.onRevoked(() => {
       throw new RangeError(`Cannot end ${SECRET}`);
     });
@@ -489,7 +507,7 @@ describe("odd input", () => {
     expect(holdsSecret(shown(logged))).toBe(false);
   });
 
-  it("as a session id is answered as the authority would, and neither sent nor kept", async () => {
+  it("in place of a session id fails with invalid-field, and no revocation is sent", async () => {
     const { client, transport } = bench;
     const invalid = { reason: "invalid-field", applied: "no" };
 
@@ -508,21 +526,24 @@ describe("odd input", () => {
 describe("the options of a client", () => {
   const GIVEN = { target: "127.0.0.1:1", tenantId: "acme", clientName: "test" };
 
-  it.each(["options", ...Object.keys(CLIENT)])("are checked: %s", async (option) => {
-    for (const [kind, value] of Object.entries(ODD)) {
-      const options = option === "options" ? value() : { ...GIVEN, [option]: value() };
-      let came: unknown;
-      try {
-        const client = createSessionClient(like(options));
-        came = client.status();
-        await client.close();
-      } catch (thrown) {
-        came = thrown;
+  it.each(["options", ...Object.keys(CLIENT)])(
+    "accept an unexpected value or throw InvalidArgumentError, and leak no secret: %s",
+    async (option) => {
+      for (const [kind, value] of Object.entries(ODD)) {
+        const options = option === "options" ? value() : { ...GIVEN, [option]: value() };
+        let came: unknown;
+        try {
+          const client = createSessionClient(like(options));
+          came = client.status();
+          await client.close();
+        } catch (thrown) {
+          came = thrown;
+        }
+        if (came instanceof Error) expect(came.name, kind).toBe("InvalidArgumentError");
+        expect(holdsSecret(shown(came)), kind).toBe(false);
       }
-      if (came instanceof Error) expect(came.name, kind).toBe("InvalidArgumentError");
-      expect(holdsSecret(shown(came)), kind).toBe(false);
-    }
-  });
+    },
+  );
 
   it.each([
     ["credentials", { ...GIVEN, credentials: "insecure" }],
@@ -536,7 +557,7 @@ describe("the options of a client", () => {
     ["target", { tenantId: "acme", clientName: "test" }],
     ["clock", { ...GIVEN, clock: {} }],
     ["options", undefined],
-  ])("name what is wrong: %s", (option, options) => {
+  ])("are rejected with an error that names the invalid option: %s", (option, options) => {
     let thrown: unknown;
     try {
       createSessionClient(like(options));
@@ -547,7 +568,7 @@ describe("the options of a client", () => {
     expect(thrown).toMatchObject({ option });
   });
 
-  it("may be made of objects that are not plain where they are handed on", async () => {
+  it("accept an instance of a subclass as the transport", async () => {
     class OwnTransport extends FakeTransport {}
     const client = createSessionClient({ ...GIVEN, target: "", transport: new OwnTransport() });
 

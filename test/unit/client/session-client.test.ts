@@ -10,7 +10,7 @@ import { batch, createBench, ended, SESSION_ID, TOKEN } from "./support/client-b
 import { emptySync, everywhere, failed, FakeTransport } from "./support/fake-transport.js";
 
 describe("a client", () => {
-  it("opens nothing before it is used", async () => {
+  it("starts no stream, Sync or timer before it is used", async () => {
     const transport = new FakeTransport();
     const clock = new ManualClock();
     const client = createSessionClient({
@@ -54,7 +54,7 @@ describe("a client", () => {
     );
   });
 
-  it("tells the version that its package has", () => {
+  it("reports the same SDK version as its package.json", () => {
     const manifest = new URL("../../../client/package.json", import.meta.url);
 
     expect(JSON.parse(readFileSync(manifest, "utf8"))).toMatchObject({ version: SDK_VERSION });
@@ -62,7 +62,7 @@ describe("a client", () => {
 });
 
 describe("onRevoked", () => {
-  it("survives a listener that throws, and tells the others", async () => {
+  it("still calls the other listeners if one listener throws", async () => {
     await using bench = await createBench();
     const heard: string[] = [];
     bench.client.onRevoked(() => {
@@ -79,8 +79,8 @@ describe("onRevoked", () => {
   });
 });
 
-describe("what a program hands in", () => {
-  it("cannot end the process or the loops by throwing or rejecting", async () => {
+describe("an application's logger or listener", () => {
+  it("cannot crash the process or stop the stream and Sync loops by throwing or rejecting", async () => {
     function broken(): never {
       throw new Error("mine");
     }
@@ -102,7 +102,7 @@ describe("what a program hands in", () => {
 });
 
 describe("ready", () => {
-  it("waits for a lease, unless the authority says that for now there is none to be had", async () => {
+  it("waits for a lease, but resolves if the authority currently grants none", async () => {
     const transport = new FakeTransport();
     transport.syncAt = undefined;
     const clock = new ManualClock();
@@ -126,7 +126,7 @@ describe("ready", () => {
     expect(client.status().state).toBe("jeopardy");
   });
 
-  it("is refused when the caller gives up", async () => {
+  it("rejects with the reason cancelled when the caller aborts", async () => {
     const transport = new FakeTransport();
     transport.syncAt = undefined;
     const clock = new ManualClock();

@@ -30,8 +30,8 @@ function unconnected(connectionFailure: SessionAuthorityError["connectionFailure
   });
 }
 
-describe("the report of failures", () => {
-  it("tells a cause once, however often and in whichever call it is met", () => {
+describe("the SDK's report of Sync and stream failures", () => {
+  it("logs a cause once, however often Sync or the stream fails with it", () => {
     const { report, lines } = createReport();
     for (let times = 0; times < 100; times += 1) {
       report.failed("stream", unconnected("connection-refused"));
@@ -45,7 +45,7 @@ describe("the report of failures", () => {
     expect(lines.slice(1)).toEqual(["receiving revocations from the authority again"]);
   });
 
-  it("tells another cause, and of Sync and the stream that of Sync", () => {
+  it("logs each new cause, and prefers the cause of Sync if the stream fails too", () => {
     const { report, lines } = createReport();
     report.failed("sync", failed("store-unavailable"));
     report.failed("stream", failed("too-many-watchers"));
@@ -59,7 +59,7 @@ describe("the report of failures", () => {
     ]);
   });
 
-  it("tells five changes a minute, and in the end how it is", () => {
+  it("logs at most five changes a minute, and the current state afterwards", () => {
     const { clock, report, lines } = createReport();
     for (let seconds = 0; seconds < 59; seconds += 1) {
       report.failed("sync", failed(seconds % 2 === 0 ? "timeout" : "overloaded"));
@@ -73,7 +73,7 @@ describe("the report of failures", () => {
     expect(lines.slice(5)).toEqual(["receiving revocations from the authority again"]);
   });
 
-  it("calls a failure lasting that three Syncs in a row have met", () => {
+  it("treats a failure as lasting after three consecutive Syncs have failed with it", () => {
     const { report } = createReport();
     const unknown = failed("caller-unknown");
     report.failed("stream", unknown);
@@ -115,7 +115,7 @@ describe("a client that waits until it is ready", () => {
     };
   }
 
-  it("goes on after one replica has refused it, and is ready with the next", async () => {
+  it("keeps waiting after two rejected Syncs, and becomes ready when the next succeeds", async () => {
     const { client, refuse, accept } = createWaiting();
     const ready = client.ready();
     await refuse(2);
@@ -129,7 +129,7 @@ describe("a client that waits until it is ready", () => {
     await client.close();
   });
 
-  it("is told that it waits in vain, and may wait again once that is mended", async () => {
+  it("gets an error after three rejected Syncs, and can wait again once the cause is fixed", async () => {
     const { client, refuse, accept } = createWaiting();
     const vain = client.ready().catch((error: unknown) => error);
     await refuse(3);

@@ -17,7 +17,7 @@ function serviceError(reason: string, code = Code.UNAVAILABLE, domain = "coatche
 
 describe("a failed call", () => {
   it.each(Object.keys(ErrorReason).filter((reason) => reason !== "UNSPECIFIED"))(
-    "with reason %s has a reason of this library's",
+    "maps the authority's reason %s to the SDK reason of the same name",
     (reason) => {
       expect(fromServiceError("M", serviceError(reason)).reason).toBe(
         reason.toLowerCase().replaceAll("_", "-"),
@@ -25,7 +25,7 @@ describe("a failed call", () => {
     },
   );
 
-  it("carries what the authority added", () => {
+  it("includes the message and the metadata that the authority sent", () => {
     const error = fromServiceError(
       "CreateSession",
       serviceError("INVALID_FIELD", Code.INVALID_ARGUMENT),
@@ -36,7 +36,7 @@ describe("a failed call", () => {
     expect(error.metadata).toEqual(new Map([["field", "subject"]]));
   });
 
-  it("is judged by its code where its details are another service's, or none", () => {
+  it("is classified by its status code if its details are from another service or are malformed", () => {
     const foreign = serviceError("BEHIND", Code.UNAVAILABLE, "example.com");
     expect(fromServiceError("M", foreign)).toMatchObject({
       reason: "unreachable",
@@ -71,15 +71,18 @@ describe("a failed call", () => {
     [Code.UNAVAILABLE, "unreachable", "unknown"],
     [Code.DATA_LOSS, "internal", "unknown"],
     [Code.UNAUTHENTICATED, "caller-unknown", "no"],
-  ])("without details, with code %i, is %s, applied %s", (code, reason, applied) => {
-    const error = Object.assign(new Error(), { code, details: "", metadata: new Metadata() });
-    const retryable = code === Code.UNAVAILABLE;
+  ])(
+    "with status code %i and no details has the reason %s and applied: %s",
+    (code, reason, applied) => {
+      const error = Object.assign(new Error(), { code, details: "", metadata: new Metadata() });
+      const retryable = code === Code.UNAVAILABLE;
 
-    expect(fromServiceError("M", error)).toMatchObject({ reason, applied, retryable });
-  });
+      expect(fromServiceError("M", error)).toMatchObject({ reason, applied, retryable });
+    },
+  );
 
   it.each(["constructor", "toString", "__proto__", "A_NEW_ONE"])(
-    "with the reason %s, which is none, is judged by its code",
+    "with the unknown reason %s is classified by its status code",
     (reason) => {
       expect(fromServiceError("M", serviceError(reason))).toMatchObject({
         reason: "unreachable",
@@ -88,7 +91,7 @@ describe("a failed call", () => {
     },
   );
 
-  it("keeps its code's meaning where RetryInfo is all it has", () => {
+  it("is classified by its status code and keeps the retry delay if its only detail is RetryInfo", () => {
     const value = Buffer.from(
       RetryInfo.encode({ retryDelay: { seconds: 1n, nanos: 500_000_000 } }).finish(),
     );
@@ -106,7 +109,10 @@ describe("a failed call", () => {
   });
 });
 
-/** The sentences of grpc-js 1.14.7 on Node 20.20, 22.23 and 24.21, with what differs between them. */
+/**
+ * Connection error messages of grpc-js 1.14.7 on Node 20.20, 22.23 and 24.21, including the
+ * variants between those versions, each with the expected cause.
+ */
 const SENTENCES: readonly (readonly [string, string])[] = [
   ["Error: connect ECONNREFUSED 127.0.0.1:1", "connection-refused"],
   ["Error: connect ENOENT /run/authority.sock", "connection-refused"],
@@ -159,14 +165,14 @@ describe("a call that was never sent", () => {
     return fromUnsentCall("CreateSession", error);
   }
 
-  it.each(SENTENCES)("for %s has the cause %s", (last, connectionFailure) => {
+  it.each(SENTENCES)("maps the gRPC error %s to the cause %s", (last, connectionFailure) => {
     const details = `round_robin: No connection established. Last error: No connection established. Last error: ${last}. Resolution note: `;
 
     expect(unsent(details)).toMatchObject({ connectionFailure, applied: "no", retryable: true });
     expect(unsent(details).message).not.toContain(last.slice(0, 20));
   });
 
-  it("for a connection that closed just then may be tried again", () => {
+  it("is retryable if its connection had just closed", () => {
     const details = "Failed to start HTTP/2 stream with error The session has been destroyed";
 
     expect(unsent(details, Code.INTERNAL)).toMatchObject({
@@ -177,7 +183,7 @@ describe("a call that was never sent", () => {
     });
   });
 
-  it("because its channel was dialled again may be tried again", () => {
+  it("is retryable if its channel was closed for a reconnect", () => {
     expect(unsent("Channel closed before call started")).toMatchObject({
       reason: "unreachable",
       connectionFailure: "connection-failed",
@@ -185,7 +191,7 @@ describe("a call that was never sent", () => {
     });
   });
 
-  it("for want of time, or for another cause, changed nothing either", () => {
+  it("is reported as not applied after a timeout or a serialization failure", () => {
     expect(unsent("Deadline exceeded after 0.1s", Code.DEADLINE_EXCEEDED)).toMatchObject({
       reason: "timeout",
       connectionFailure: "connect-timeout",

@@ -20,8 +20,8 @@ const ACTIVE = Session.create({
 
 const ABOUT_A_TOKEN = { followed: undefined };
 
-describe("an answer", () => {
-  it("of an unknown outcome is refused", () => {
+describe("a validation response", () => {
+  it("is rejected if its outcome is unknown", () => {
     const response = ValidateSessionResponse.create({ outcome: ValidationOutcome.UNSPECIFIED });
 
     expect(() => fromValidateResponse(response, ABOUT_A_TOKEN)).toThrow(
@@ -29,7 +29,7 @@ describe("an answer", () => {
     );
   });
 
-  it("without durations keeps nothing and grants nothing", () => {
+  it("without durations is not cacheable and grants no lease", () => {
     const response = ValidateSessionResponse.create({
       outcome: ValidationOutcome.VALID,
       session: ACTIVE,
@@ -43,13 +43,13 @@ describe("an answer", () => {
     });
   });
 
-  it("that is VALID without a session is refused", () => {
+  it("is rejected if it is VALID but has no session", () => {
     const response = ValidateSessionResponse.create({ outcome: ValidationOutcome.VALID });
 
     expect(() => fromValidateResponse(response, ABOUT_A_TOKEN)).toThrow("the session is missing");
   });
 
-  it("about a followed session has none, and is read all the same", () => {
+  it("about a followed session is accepted without session data", () => {
     const response = ValidateSessionResponse.create({ outcome: ValidationOutcome.VALID });
     const followed = { sessionId: ACTIVE.sessionId, tokenFamily: rev(1) };
 
@@ -60,11 +60,11 @@ describe("an answer", () => {
   });
 });
 
-describe("a session whose owner has to be compared", () => {
+describe("a request that must check the owner of a session", () => {
   const { sessionId } = ACTIVE;
   const owner = { tenantId: "acme", subject: "ada" };
 
-  it("is named where no authority finds it that compares none", () => {
+  it("sends the id as ownedSessionId, so that an older authority rejects it instead of skipping the check", () => {
     const revocation = {
       ...owner,
       target: { kind: "session-id", sessionId },

@@ -6,7 +6,7 @@ import { toDuration, toTimestamp } from "#client/transport/wire-values.js";
 import { SyncRevocationsResponse } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-describe("a position", () => {
+describe("a revision in a Sync response", () => {
   it.each([
     ["in a partition above 15", { partition: 16, generation: 1n, sequence: 1n }],
     ["larger than 2^53 - 1", { partition: 0, generation: 2n ** 53n, sequence: 1n }],
@@ -16,7 +16,7 @@ describe("a position", () => {
     expect(() => fromSyncResponse(response)).toThrow("Invalid response from the authority");
   });
 
-  it("of a range that leads to another partition is refused", () => {
+  it("is refused if its range ends in another partition", () => {
     const ranges = [
       { fromExclusive: { partition: 0 }, through: { partition: 1, generation: 1n, sequence: 1n } },
     ];
@@ -31,8 +31,8 @@ describe("a position", () => {
   });
 });
 
-describe("a duration", () => {
-  it("is never negative, and a digest is sent as its bytes", () => {
+describe("the conversion to protobuf values", () => {
+  it("clamps a negative duration to zero, splits times into seconds and nanos, and sends a digest as bytes", () => {
     expect(toDuration(-5)).toEqual({ seconds: 0n, nanos: 0 });
     expect(toDuration(1_500)).toEqual({ seconds: 1n, nanos: 500_000_000 });
     expect(toTimestamp(1_500)).toEqual({ seconds: 1n, nanos: 500_000_000 });

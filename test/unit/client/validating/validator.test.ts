@@ -14,7 +14,7 @@ import { everywhere, failed } from "../support/fake-transport.js";
 import { L_MS, rev, session } from "../support/fixtures.js";
 
 describe("validate", () => {
-  it("asks nobody about what cannot be a token", async () => {
+  it("sends no request for a missing or malformed token", async () => {
     await using bench = await createBench();
     const { client, transport } = bench;
 
@@ -24,7 +24,7 @@ describe("validate", () => {
     expect(transport.validations).toEqual([]);
   });
 
-  it("asks the authority once and answers from memory after it", async () => {
+  it("asks the authority once, and then serves the token from the cache", async () => {
     await using bench = await createBench();
     await bench.warm();
 
@@ -33,7 +33,7 @@ describe("validate", () => {
     expect(bench.transport.validations.length).toBe(1);
   });
 
-  it("gives up after half of the staleness bound", async () => {
+  it("limits the request's deadline to half of the staleness bound", async () => {
     await using bench = await createBench({ deadlineMs: 60_000 });
     const answer = bench.ask();
 
@@ -42,7 +42,7 @@ describe("validate", () => {
     expect(await answer).toEqual({ kind: "unavailable", reason: "timeout" });
   });
 
-  it("sends neither conditions nor a use that they may refuse", async () => {
+  it("checks requirements locally, and records no touch if the session fails them", async () => {
     await using bench = await createBench();
     const answer = bench.ask({ requirements: { minAal: 2 } });
 
@@ -58,7 +58,7 @@ describe("validate", () => {
     expect(bench.transport.touches).toEqual([]);
   });
 
-  it("never hands one call's verdict to another with other conditions (S-18)", async () => {
+  it("applies each caller's own conditions to a shared or cached response (S-18)", async () => {
     await using bench = await createBench();
     const strict = bench.ask({ requirements: { minAal: 2 } });
     const lenient = bench.ask();
@@ -71,7 +71,7 @@ describe("validate", () => {
     expect((await bench.ask({ audienceClientIds: ["web"] })).kind).toBe("valid");
   });
 
-  it("reports the use of whoever joined a question that was none", async () => {
+  it("reports a touch later for a caller that shared a request sent with touch: false", async () => {
     await using bench = await createBench();
     const peeking = bench.ask({ touch: false });
     const touching = bench.ask();
@@ -84,7 +84,7 @@ describe("validate", () => {
     expect(bench.transport.touches).toMatchObject([[{ sessionId: SESSION_ID, idleForMs: 5_000 }]]);
   });
 
-  it("reports a use at once where the idle deadline is within two flushes", async () => {
+  it("reports a touch immediately if the idle deadline is within two flush intervals", async () => {
     await using bench = await createBench();
     const answer = bench.ask({ requirements: { minAal: 1 } });
     bench.transport.lastValidation.reply.resolve(yes({ validForMs: 9_000 }));
@@ -93,7 +93,7 @@ describe("validate", () => {
     expect(bench.transport.touches).toMatchObject([[{ sessionId: SESSION_ID, idleForMs: 0 }]]);
   });
 
-  it("goes to the authority near the idle deadline, although memory could answer (S-17)", async () => {
+  it("asks the authority near the idle deadline, although the session is cached (S-17)", async () => {
     await using bench = await createBench();
     const first = bench.ask();
     bench.transport.lastValidation.reply.resolve(yes({ validForMs: 10_000 }));
@@ -106,7 +106,7 @@ describe("validate", () => {
     await second;
   });
 
-  it("keeps one caller's abort from the others (S-19)", async () => {
+  it("lets one caller abort without affecting others that share the request (S-19)", async () => {
     await using bench = await createBench();
     const controller = new AbortController();
     const given = bench.ask({ signal: controller.signal });
@@ -118,7 +118,7 @@ describe("validate", () => {
     expect((await patient).kind).toBe("valid");
   });
 
-  it("does not let who asks after an own mutation join a question from before it", async () => {
+  it("sends a new request after the client's own mutation, instead of sharing an earlier one", async () => {
     await using bench = await createBench();
     const before = bench.ask();
     bench.transport.updateReply = {
@@ -134,7 +134,7 @@ describe("validate", () => {
     expect((await after).kind).toBe("valid");
   });
 
-  it("does not let who asks after a change join a question from before it (I10)", async () => {
+  it("sends a new request after a change event, instead of sharing an earlier one (I10)", async () => {
     await using bench = await createBench();
     const before = bench.ask();
     const { reply: early } = bench.transport.lastValidation;
@@ -150,7 +150,7 @@ describe("validate", () => {
     expect(bench.client.peek(TOKEN)).toBeUndefined();
   });
 
-  it("asks again when the answer is older than what was applied, and not for ever", async () => {
+  it("retries a response that is older than the applied events, up to three attempts", async () => {
     await using bench = await createBench();
     bench.transport.say(batch(0, 5));
     const answer = bench.ask();
@@ -164,7 +164,7 @@ describe("validate", () => {
     expect(bench.client.status().counters.discarded).toEqual({ behind: 3 });
   });
 
-  it("neither uses nor keeps an answer about a session of another tenant (P-103)", async () => {
+  it("neither uses nor caches a response about a session of another tenant (P-103)", async () => {
     await using bench = await createBench();
     const foreign = session({ sessionId: SESSION_ID, tenantId: "globex" });
     const answer = bench.ask();
@@ -178,7 +178,7 @@ describe("validate", () => {
     expect(bench.client.status().entries).toBe(0);
   });
 
-  it("answers unavailable, neither valid nor logged out, where nobody can be asked", async () => {
+  it("returns unavailable if the lease has expired and the authority is unreachable", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.syncAt = undefined;
@@ -190,7 +190,7 @@ describe("validate", () => {
     expect(bench.client.status().state).toBe("jeopardy");
   });
 
-  it("answers stale only where the call site said so, counts it and reports it (S-22)", async () => {
+  it("returns a stale session to a caller that opted in, and counts and reports it (S-22)", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.syncAt = undefined;
@@ -206,7 +206,7 @@ describe("validate", () => {
     expect(bench.transport.lastSync.call).toMatchObject({ staleAllowed: true, staleAccepts: 1 });
   });
 
-  it("does not answer stale where the authority refused this service", async () => {
+  it("does not return a stale session if the authority denied this service access", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.syncAt = undefined;
@@ -217,7 +217,7 @@ describe("validate", () => {
     expect(await answer).toEqual({ kind: "unavailable", reason: "caller-not-allowed" });
   });
 
-  it("throws for what only a programmer can get wrong", async () => {
+  it("throws for an option that is out of range", async () => {
     await using bench = await createBench();
 
     await expect(bench.ask({ maxStaleOnErrorMs: 30_001 })).rejects.toThrow(
@@ -225,7 +225,7 @@ describe("validate", () => {
     );
   });
 
-  it("bounds how many questions are on their way", async () => {
+  it("returns too-many-calls if inFlightMax requests are already in flight", async () => {
     await using bench = await createBench({ inFlightMax: 1 });
     const first = bench.ask();
     const second = bench.client.validate(TOKEN, { minRevision: rev(0, 1, PARTITION) });

@@ -227,7 +227,10 @@ describe("an importer", () => {
     while ((await steps.next()).done !== true);
   }
 
-  /** An importer whose first items fail with these codes, and the sizes of its calls. */
+  /**
+   * Creates an importer whose first items fail with `codes`. `sizes` records the number of items in
+   * each request.
+   */
   function importerWith(codes: status[]) {
     const sizes: number[] = [];
     async function send(items: ForeignSession[]): Promise<ImportResult[]> {
@@ -255,7 +258,7 @@ describe("an importer", () => {
 
     await finish(importerWith([]).importer.take(page));
 
-    // A fifth of a second for the first 64, by timers that round.
+    // At 320 per second, the first 64 sessions take 200 ms. The margin allows for timer rounding.
     expect(performance.now() - startedMs).toBeGreaterThan(190);
   });
 
@@ -326,7 +329,7 @@ describe("the check of --unless and --map actor", () => {
     );
   });
 
-  it("accepts a path that some session has, and returns one that resembles nothing", async () => {
+  it("accepts a path that some session has, and returns an unused path that resembles no field", async () => {
     const mapping = { unless: "moved", map: { actor: "impersonator.id" } };
 
     expect(await check(mapping, '{"id":1,"move":1}', '{"moved":null}')).toEqual([

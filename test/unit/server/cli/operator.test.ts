@@ -46,7 +46,7 @@ describe("the exit code of a failed call", () => {
     [status.UNAUTHENTICATED, 1],
     [status.RESOURCE_EXHAUSTED, 1],
     [status.INTERNAL, 1],
-  ])("of status %s is %s", (code, exitCode) => {
+  ])("for gRPC status %s is %s", (code, exitCode) => {
     expect(exitCodeOf(code)).toBe(exitCode);
   });
 });
@@ -254,17 +254,20 @@ describe("config check", () => {
     expect(JSON.parse(stdout)).toMatchObject({ doubts: [] });
   });
 
-  it.each(["", " \n", "# callers: []\n"])("fails the empty file %j if strict", async (text) => {
-    expect(await check(text)).toBe(0);
-    expect(await check(text, "--strict")).toBe(1);
-  });
+  it.each(["", " \n", "# callers: []\n"])(
+    "fails the empty file %j only with --strict",
+    async (text) => {
+      expect(await check(text)).toBe(0);
+      expect(await check(text, "--strict")).toBe(1);
+    },
+  );
 
-  it("reports what a policy inherits from a shipped one, and passes even if strict", async () => {
+  it("reports what a policy inherits from a built-in policy, and passes even with --strict", async () => {
     expect(await check("policies: { banking: {} }", "--strict")).toBe(0);
     expect(JSON.parse(stdout)).toMatchObject({ notices: [expect.stringContaining("min_aal: 2")] });
   });
 
-  it("points out a star in a list of tenants, which is no wildcard", async () => {
+  it("points out that a star inside a list of tenants is not a wildcard", async () => {
     expect(await check(CALLERS.replace("[acm]", `["*"]`), "--strict")).toBe(0);
     expect(JSON.parse(stdout)).toMatchObject({
       notices: [expect.stringContaining(`tenants: "*"`)],
@@ -277,7 +280,7 @@ describe("config check", () => {
   });
 });
 
-describe("a table", () => {
+describe("the CLI's table output", () => {
   const table = createPrinter(false);
 
   it("shows no escape sequence and no line break that a caller wrote (S-45)", () => {
@@ -310,7 +313,7 @@ describe("a table", () => {
   });
 });
 
-describe("JSON", () => {
+describe("the CLI's JSON output", () => {
   it("keeps every key and value, and escapes control characters", () => {
     createPrinter(true).list(["at"], [{ at: "2026-11-21T06:58:23.781Z", who: "\u001b[2J" }]);
 

@@ -14,19 +14,19 @@ const plain = {
 };
 const sealed = { sessionId: "one", facts: sealFacts(keyring, plain) };
 
-describe("encrypted facts, S-58", () => {
-  it("are a session without attributes to whoever has no key, and never the same twice", () => {
+describe("encrypted session data, S-58", () => {
+  it("decodes without the key as a session without attributes, and differs on every encryption", () => {
     expect(Session.decode(sealed.facts)).toEqual(bare);
     expect(sealFacts(keyring, plain)).not.toEqual(sealed.facts);
   });
 
-  it("open for their own tenant and session alone", () => {
+  it("can be decrypted only with its own tenant and session id", () => {
     expect(openFacts(keyring, sealed)).toEqual(plain.facts);
     expect(openFacts(keyring, sealed, "globex")).toBeUndefined();
     expect(openFacts(keyring, { ...sealed, sessionId: "two" })).toBeUndefined();
   });
 
-  it("do not open with a byte of them changed", () => {
+  it("cannot be decrypted if any byte of the encrypted part was changed", () => {
     for (let at = 2; at < sealed.facts.length - encodeFacts(bare).length; at += 1) {
       const facts = Buffer.from(sealed.facts);
       facts.writeUInt8(facts.readUInt8(at) ^ 1, at);
@@ -35,7 +35,7 @@ describe("encrypted facts, S-58", () => {
     }
   });
 
-  it("cannot reach 16 KiB, and the error gives their size", () => {
+  it("must be below 16 KiB, and the error gives its size", () => {
     const facts = encodeFacts({ ...bare, attributes: new Map([["cart", "7".repeat(2 ** 14)]]) });
 
     expect(() => sealFacts(keyring, { ...plain, facts })).toThrow(
@@ -43,7 +43,7 @@ describe("encrypted facts, S-58", () => {
     );
   });
 
-  it("open as they were stored when the format was new", () => {
+  it("can still be decrypted from a sample that the first version of the format wrote", () => {
     const facts = Buffer.from(
       "wj6qAAFhAQEBAQEBAQEBAQEBJd2ghoG/nFKHzHHrpL+S0NiYTCQrAIdH1rCwKgoDb25lEgRhY21l",
       "base64",

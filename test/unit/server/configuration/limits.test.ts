@@ -35,21 +35,24 @@ describe("the limits", () => {
     });
   });
 
-  it.each(LIMIT_NAMES)("%s: its default is within its bounds, and the bounds hold", (name) => {
-    const { min, max } = LIMITS[name];
+  it.each(LIMIT_NAMES)(
+    "%s has a default within its bounds, and rejects values outside them",
+    (name) => {
+      const { min, max } = LIMITS[name];
 
-    expect(resolveLimits({ [name]: min }, SOME)[name]).toBe(min);
-    expect(resolveLimits({ [name]: max }, SOME)[name]).toBe(max);
-    expect(LIMITS[name].default).toBeGreaterThanOrEqual(min);
-    expect(LIMITS[name].default).toBeLessThanOrEqual(max);
-    for (const wrong of [min - 1, max + 1, min + 0.5, NaN]) {
-      expect(() => resolveLimits({ [name]: wrong }, SOME)).toThrow(`limits.${name}`);
-    }
-  });
+      expect(resolveLimits({ [name]: min }, SOME)[name]).toBe(min);
+      expect(resolveLimits({ [name]: max }, SOME)[name]).toBe(max);
+      expect(LIMITS[name].default).toBeGreaterThanOrEqual(min);
+      expect(LIMITS[name].default).toBeLessThanOrEqual(max);
+      for (const wrong of [min - 1, max + 1, min + 0.5, NaN]) {
+        expect(() => resolveLimits({ [name]: wrong }, SOME)).toThrow(`limits.${name}`);
+      }
+    },
+  );
 });
 
 describe("the limits section of the file", () => {
-  it.each(LIMIT_NAMES)("takes %s up to its bounds and no further", (name) => {
+  it.each(LIMIT_NAMES)("accepts %s at its bounds and rejects it beyond them", (name) => {
     const { min, max } = LIMITS[name];
     const isDuration = name.endsWith("Ms");
     function parse(value: string | number): unknown {

@@ -159,7 +159,7 @@ describe("LiveFile", () => {
     ]);
   });
 
-  it.each(unreadable.slice(0, -1))("does not begin where the file is %s", (_, spoil, why) => {
+  it.each(unreadable.slice(0, -1))("throws at startup if the file is %s", (_, spoil, why) => {
     spoil();
 
     expect(open).toThrow(`Cannot use ${path}: ${why}`);

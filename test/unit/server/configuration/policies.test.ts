@@ -37,26 +37,29 @@ describe("policies", () => {
     expect(() => resolvePolicies({ web: { maxSessionsPerDevice: 1 } })).not.toThrow();
   });
 
-  it.each(DURATIONS)("have one bound of %s, of a program and of the file", (name, bounds) => {
-    const { min, max, zero } = bounds;
-    const key = name
-      .replace(/Ms$/, "")
-      .replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-    function isTaken(ms: number): boolean {
-      const inFile = policySchema.safeParse({ [key]: formatDuration(ms) }).success;
-      try {
-        resolvePolicies({ web: { [name]: ms } });
-      } catch (error) {
-        expect(String(error)).toContain(`Cannot use the policy "web": ${name}`);
-        expect(inFile).toBe(false);
-        return false;
+  it.each(DURATIONS)(
+    "enforce the same bounds for %s in code and in the configuration file",
+    (name, bounds) => {
+      const { min, max, zero } = bounds;
+      const key = name
+        .replace(/Ms$/, "")
+        .replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+      function isTaken(ms: number): boolean {
+        const inFile = policySchema.safeParse({ [key]: formatDuration(ms) }).success;
+        try {
+          resolvePolicies({ web: { [name]: ms } });
+        } catch (error) {
+          expect(String(error)).toContain(`Cannot use the policy "web": ${name}`);
+          expect(inFile).toBe(false);
+          return false;
+        }
+        expect(inFile).toBe(true);
+        return true;
       }
-      expect(inFile).toBe(true);
-      return true;
-    }
 
-    expect([min, max].map(isTaken)).toEqual([true, true]);
-    expect([min - 1, max + 1].map(isTaken)).toEqual([false, false]);
-    expect(isTaken(0)).toBe(min === 0 || zero !== undefined);
-  });
+      expect([min, max].map(isTaken)).toEqual([true, true]);
+      expect([min - 1, max + 1].map(isTaken)).toEqual([false, false]);
+      expect(isTaken(0)).toBe(min === 0 || zero !== undefined);
+    },
+  );
 });

@@ -10,7 +10,7 @@ function repeat(count: number, line: (index: number) => string): string {
   return Array.from({ length: count }, (_, index) => line(index)).join("");
 }
 
-describe("YAML as people write it", () => {
+describe("YAML with common formatting variations", () => {
   it.each([
     "1001",
     "007",
@@ -65,7 +65,7 @@ callers: [{ name: ${name}, roles: [admin], tenants: [${name}], dns_names: [a] }]
     expect(parseConfigurationFile(written)).toEqual(parseConfigurationFile(clean));
   });
 
-  it("reads the file of an edge in the same way", () => {
+  it("accepts the same variations in the edge's configuration file", () => {
     const written = `tenant: a
 rules:
   user: &user { csrf: no, session: ANY, attributes: }
@@ -125,7 +125,7 @@ cookie: { persistent: false }`;
     "encryption: { keys: [{ id: a, file: !hunter2 }] }",
     "{ hunter2+hunter2/hunter2= }",
     'callers: [{ name: a, roles: [admin], tenants: "*", uris: ["HTTPS://a:hunter2@b"] }]',
-  ])("shows no secret of %j", (text) => {
+  ])("reveals no secret in the error for %j", (text) => {
     expect(() => parseConfigurationFile(text)).toThrow(/line 1/);
     expect(() => parseConfigurationFile(text)).not.toThrow("hunter2");
   });

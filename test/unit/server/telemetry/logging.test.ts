@@ -15,7 +15,7 @@ function createBook(): { log: Log; written: () => string } {
   return { log, written: () => text };
 }
 
-/** Characters that make a reader or a terminal see two lines, or something else than was written. */
+/** Strings that could forge a log line or change what a terminal displays. */
 const FORGERIES: readonly (readonly [name: string, text: string])[] = [
   ["a line feed", '\n{"level":"error","msg":"forged"}'],
   ["a carriage return", "\r\nforged"],

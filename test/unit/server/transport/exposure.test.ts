@@ -37,13 +37,13 @@ function refusal(host: string, flags: Flags): string {
 }
 
 describe("refuseExposure", () => {
-  it.each(LOOPBACK)("lets %s be served, whatever else is set", (host) => {
+  it.each(LOOPBACK)("allows the loopback address %s with any other settings", (host) => {
     for (const flags of EVERY) expect(refusal(host, flags)).toBe("");
   });
 
-  // S-25: the whole table, for each address that another machine may reach.
+  // S-25: tries every combination of settings for each non-loopback address.
   it.each(OTHERS)(
-    "lets %s be served from Redis with TLS and callers, or at one's own risk",
+    "allows %s only with Redis, and with either TLS and callers or dangerousPlaintext",
     (host) => {
       for (const flags of EVERY) {
         const { storeKind, hasTls, hasCallers, dangerousPlaintext } = flags;
@@ -73,24 +73,27 @@ describe("refuseExposure", () => {
 });
 
 describe("isMetricsTls", () => {
-  it.each(LOOPBACK)("has %s read in plaintext", (host) => {
+  it.each(LOOPBACK)("serves metrics in plaintext on the loopback address %s", (host) => {
     for (const hasClientCertificates of BOTH) {
       const listen = { host, port: 9464 };
       expect(isMetricsTls({ listen, hasClientCertificates, dangerousPlaintext: true })).toBe(false);
     }
   });
 
-  it.each(OTHERS)("shows %s nothing without certificates for clients (S-30)", (host) => {
-    const listen = { host, port: 9464 };
+  it.each(OTHERS)(
+    "requires client certificates or dangerousPlaintext to serve metrics on %s (S-30)",
+    (host) => {
+      const listen = { host, port: 9464 };
 
-    expect(isMetricsTls({ listen, hasClientCertificates: true, dangerousPlaintext: true })).toBe(
-      true,
-    );
-    expect(() =>
-      isMetricsTls({ listen, hasClientCertificates: false, dangerousPlaintext: false }),
-    ).toThrow(`Cannot serve metrics on ${host}`);
-    expect(isMetricsTls({ listen, hasClientCertificates: false, dangerousPlaintext: true })).toBe(
-      false,
-    );
-  });
+      expect(isMetricsTls({ listen, hasClientCertificates: true, dangerousPlaintext: true })).toBe(
+        true,
+      );
+      expect(() =>
+        isMetricsTls({ listen, hasClientCertificates: false, dangerousPlaintext: false }),
+      ).toThrow(`Cannot serve metrics on ${host}`);
+      expect(isMetricsTls({ listen, hasClientCertificates: false, dangerousPlaintext: true })).toBe(
+        false,
+      );
+    },
+  );
 });

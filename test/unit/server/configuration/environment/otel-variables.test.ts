@@ -14,7 +14,7 @@ describe("an OTEL_ variable", () => {
     expect(otelWarnings({ [name]: value })).toEqual([`${name} is "${value}": it must be ${bound}`]);
   });
 
-  it("gets no warning for another case, an empty value or free text", () => {
+  it("gets no warning for different letter case, an empty value or free text", () => {
     const given = {
       OTEL_TRACES_SAMPLER: "ParentBased_Always_On",
       OTEL_NODE_RESOURCE_DETECTORS: "ENV, host",

@@ -113,11 +113,14 @@ describe("readEnvironment", () => {
     expect(readEnvironment({ COATCHECK_MAX_STALENESS: text }).maxStalenessMs).toBe(expected);
   });
 
-  it.each(["499", "60001", "61s", "0", "-1", "3 x", "1e3", ""])("refuses the bound %j", (text) => {
-    expect(() => readEnvironment({ COATCHECK_MAX_STALENESS: text })).toThrow(
-      `Cannot set COATCHECK_MAX_STALENESS to ${JSON.stringify(text)}: it must be a duration from 500ms to 1m`,
-    );
-  });
+  it.each(["499", "60001", "61s", "0", "-1", "3 x", "1e3", ""])(
+    "refuses %j as the staleness bound",
+    (text) => {
+      expect(() => readEnvironment({ COATCHECK_MAX_STALENESS: text })).toThrow(
+        `Cannot set COATCHECK_MAX_STALENESS to ${JSON.stringify(text)}: it must be a duration from 500ms to 1m`,
+      );
+    },
+  );
 
   it.each(["7443", "127.0.0.1", "127.0.0.1:65536", "::1:7443", "a b:1", ":1", "127.0.0.1:x"])(
     "refuses to listen on %j",
@@ -149,7 +152,7 @@ describe("readEnvironment", () => {
   });
 
   it.each(["127.0.0.1.evil.example:1", "localhost.evil.example:1", "1127.0.0.1:1"])(
-    "does not take %s for loopback",
+    "does not treat %s as a loopback address",
     (listen) => {
       expect(() => readEnvironment({ COATCHECK_LISTEN: listen })).toThrow(
         "a non-loopback address needs TLS",
@@ -163,7 +166,7 @@ describe("readEnvironment", () => {
     );
   });
 
-  it("leaves the test suite's own variables alone", () => {
+  it("ignores the COATCHECK_TEST_ variables of the test suite", () => {
     expect(() => readEnvironment({ COATCHECK_TEST_REDIS_URL: "x" })).not.toThrow();
   });
 
@@ -235,7 +238,7 @@ describe("readEnvironment", () => {
   );
 });
 
-describe("variables as people write them", () => {
+describe("environment variables with common formatting variations", () => {
   const CLEAN = {
     COATCHECK_REDIS_URL: "rediss://rt:@127.0.0.1:6379/1",
     COATCHECK_LISTEN: "127.0.0.1:7000",

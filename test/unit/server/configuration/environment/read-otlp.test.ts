@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 
 const ENDPOINT = { OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector:4318" };
 
-describe("the export to a collector", () => {
+describe("the export to an OpenTelemetry collector", () => {
   it.each([
     {},
     { OTEL_SERVICE_NAME: "sessions", OTEL_EXPORTER_OTLP_ENDPOINT: " " },

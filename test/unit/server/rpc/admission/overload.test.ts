@@ -38,7 +38,10 @@ function make(
   );
 }
 
-/** Returns the error that a call is refused with, undefined where it is admitted. It leaves at once. */
+/**
+ * Tries to admit a call. Returns the error if it is rejected, or else ends the call immediately and
+ * returns undefined.
+ */
 function refusal(overload: Overload, kind: SheddingClass, caller = "probe"): RpcError | undefined {
   try {
     overload.enter(PATHS[kind], caller, 1);
@@ -54,7 +57,7 @@ function admitted(overload: Overload): readonly SheddingClass[] {
   return CLASSES.filter((kind) => refusal(overload, kind) === undefined);
 }
 
-/** Brings the calls in flight to a number, with calls that are shed last. */
+/** Adds `calls` calls in flight. They are revocations, because those are shed last. */
 function hold(overload: Overload, calls: number, caller = "holder"): void {
   for (let call = 0; call < calls; call += 1) overload.enter(PATHS.revoke, caller, 1);
 }
@@ -63,7 +66,7 @@ function release(overload: Overload, calls: number, caller = "holder"): void {
   for (let call = 0; call < calls; call += 1) overload.leave(caller, 1);
 }
 
-describe("the shedding order", () => {
+describe("the load-shedding order", () => {
   it("has a row for every unary method and no other", () => {
     const unary = [
       ...Object.values(SessionServiceService),
@@ -76,7 +79,7 @@ describe("the shedding order", () => {
     expect(Object.keys(SHEDDING_CLASS_OF).sort()).toEqual(unary.sort());
   });
 
-  it("puts whatever ends sessions last, and what renews leases before it", () => {
+  it("sheds revocations and incident calls last, and Syncs just before them", () => {
     const last = Object.keys(SHEDDING_CLASS_OF).filter((path) =>
       /Revoke|Incident/.test(path.split("/")[2] ?? ""),
     );
@@ -88,7 +91,7 @@ describe("the shedding order", () => {
   });
 });
 
-describe("a replica with too many calls in flight", () => {
+describe("an authority instance with too many calls in flight", () => {
   it.each([
     [49, CLASSES],
     [50, ["create", "touch", "validate", "sync", "revoke"]],
@@ -102,7 +105,7 @@ describe("a replica with too many calls in flight", () => {
     [95, ["revoke"]],
     [99, ["revoke"]],
     [100, []],
-  ])("with %i of 100 admits %j", (calls, expected) => {
+  ])("admits, with %i of 100 calls in flight, only %j", (calls, expected) => {
     const overload = make();
 
     hold(overload, calls);
@@ -110,7 +113,7 @@ describe("a replica with too many calls in flight", () => {
     expect(admitted(overload)).toEqual(expected);
   });
 
-  it("says OVERLOADED, what was shed and when to come back", () => {
+  it("rejects with OVERLOADED, the class that was shed and a retry delay", () => {
     const overload = make();
     hold(overload, 100);
 
@@ -126,7 +129,7 @@ describe("a replica with too many calls in flight", () => {
     expect(overload.counters.shed.get(PATHS.revoke.slice(1))).toBe(0);
   });
 
-  it("serves a class again only well below where it shed it, in the reverse order", () => {
+  it("readmits classes in reverse order, each only well below the load at which it was shed", () => {
     const overload = make();
     hold(overload, 95);
     const steps: [number, readonly SheddingClass[]][] = [];
@@ -147,7 +150,7 @@ describe("a replica with too many calls in flight", () => {
     ]);
   });
 
-  it("refuses a revocation for not one call longer than it must", () => {
+  it("admits a revocation as soon as the number of calls is below the limit", () => {
     const overload = make();
     hold(overload, 100);
 
@@ -156,7 +159,7 @@ describe("a replica with too many calls in flight", () => {
     expect(refusal(overload, "revoke")).toBeUndefined();
   });
 
-  it("is at rest when everything was answered, whoever was refused meanwhile", () => {
+  it("stops shedding once all calls have finished, even if some were rejected meanwhile", () => {
     const overload = make({ callsPerCallerMax: 34 });
     hold(overload, 100);
     for (const kind of CLASSES) refusal(overload, kind);
@@ -169,7 +172,7 @@ describe("a replica with too many calls in flight", () => {
 });
 
 describe("calls in flight", () => {
-  it("are counted from their entry to their leave, and never where they were refused", () => {
+  it("are counted from admission until they finish, and rejected calls are not counted", () => {
     const overload = make({ callsInFlightMax: 4 });
     hold(overload, 4);
 
@@ -179,7 +182,7 @@ describe("calls in flight", () => {
     expect(overload.inFlight).toBe(1);
   });
 
-  it("are told of when the last has left, and at once where there is none", async () => {
+  it("delay idle() until the last one has finished, and idle() resolves at once if there are none", async () => {
     const overload = make();
     const told: string[] = [];
     hold(overload, 2);
@@ -195,7 +198,7 @@ describe("calls in flight", () => {
   });
 });
 
-describe("a replica whose event loop is late", () => {
+describe("an authority instance whose event loop is delayed", () => {
   it.each([
     [499, CLASSES],
     [500, ["create", "touch", "validate", "sync", "revoke"]],
@@ -203,11 +206,11 @@ describe("a replica whose event loop is late", () => {
     [700, ["validate", "sync", "revoke"]],
     [850, ["sync", "revoke"]],
     [60_000, ["sync", "revoke"]],
-  ])("by %i ms of 1000 admits %j", (delayMs, expected) => {
+  ])("admits, at a delay of %i ms and a limit of 1000 ms, only %j", (delayMs, expected) => {
     expect(admitted(make({}, { delayMs }))).toEqual(expected);
   });
 
-  it("sheds nothing where the limit is off", () => {
+  it("sheds nothing if the limit is 0", () => {
     expect(admitted(make({ eventLoopDelayMaxMs: 0 }, { delayMs: 60_000 }))).toEqual(CLASSES);
   });
 });
@@ -231,7 +234,7 @@ describe("a caller with too many calls in flight", () => {
     expect(overload.counters.callerBusy).toBe(1);
   });
 
-  it("may Sync and revoke all the same, up to twice and three times its share", () => {
+  it("may still send Syncs up to twice its limit, and revocations up to three times its limit", () => {
     const overload = make({ callsPerCallerMax: 3 });
     for (const [calls, expected] of [
       [2, CLASSES],
@@ -249,7 +252,7 @@ describe("a caller with too many calls in flight", () => {
     }
   });
 
-  it("does not have others shed, whatever it floods with, S-39", () => {
+  it("cannot cause other callers' validations or revocations to be shed with any flood, S-39", () => {
     const { callsInFlightMax, callsPerCallerMax, eventLoopDelayMaxMs } = resolveLimits(
       {},
       { hasCallers: true },
@@ -268,7 +271,7 @@ describe("a caller with too many calls in flight", () => {
     }
   });
 
-  it("is served again when one of its calls has its answer", () => {
+  it("is admitted again when one of its calls finishes", () => {
     const overload = make({ callsPerCallerMax: 3 });
     hold(overload, 3, "greedy");
 
@@ -279,7 +282,7 @@ describe("a caller with too many calls in flight", () => {
 });
 
 describe("calls of different weight", () => {
-  it("take the room of as many plain ones, and give it back", () => {
+  it("count towards the limits by their weight until they finish", () => {
     const overload = make({ callsPerCallerMax: 30 });
 
     overload.enter(PATHS.validate, "greedy", 30);
@@ -294,7 +297,7 @@ describe("calls of different weight", () => {
     expect(overload.shares.get("weight")).toBe(0);
   });
 
-  it("are let in where there is no other, however heavy", () => {
+  it("are admitted regardless of weight if no other call is in flight", () => {
     const overload = make({ callsPerCallerMax: 10 });
 
     overload.enter(PATHS.validate, "greedy", 256);
@@ -302,7 +305,7 @@ describe("calls of different weight", () => {
     expect(overload.inFlight).toBe(1);
   });
 
-  it("never have a Sync or a revocation refused, their caller's own or others'", () => {
+  it("never cause a Sync or a revocation of any caller to be rejected", () => {
     const overload = make({ callsPerCallerMax: 10 });
     overload.enter(PATHS.validate, "greedy", 9);
     overload.enter(PATHS.validate, "greedy", 256);
@@ -315,19 +318,22 @@ describe("calls of different weight", () => {
   });
 });
 
-describe("a replica whose store is slow", () => {
+describe("an authority instance whose store is slow", () => {
   it.each([
     [499, CLASSES],
     [500, ["create", "touch", "validate", "sync", "revoke"]],
     [850, ["sync", "revoke"]],
     [60_000, ["sync", "revoke"]],
-  ])("by %i ms of 1000 for every answer admits %j", (storeWaitMs, expected) => {
-    expect(admitted(make({}, { storeWaitMs }))).toEqual(expected);
-  });
+  ])(
+    "admits, at a store latency of %i ms and a limit of 1000 ms, only %j",
+    (storeWaitMs, expected) => {
+      expect(admitted(make({}, { storeWaitMs }))).toEqual(expected);
+    },
+  );
 });
 
-describe("the delay of the event loop", () => {
-  /** A clock whose timers run as late as the test says. */
+describe("the measured delay of the event loop", () => {
+  /** A clock that lets the test choose how late each timer fires. */
   class LateClock implements Clock {
     #nowMs = 0;
     #due: { readonly atMs: number; readonly run: () => void } | undefined;
@@ -345,7 +351,7 @@ describe("the delay of the event loop", () => {
       return { cancel: () => (this.#due = undefined) };
     }
 
-    /** Runs the timers that follow, each so late. */
+    /** Fires the next timers in sequence, each late by the given number of milliseconds. */
     run(...latenessMs: readonly number[]): void {
       for (const lateMs of latenessMs) {
         if (this.#due === undefined) return;
@@ -363,7 +369,7 @@ describe("the delay of the event loop", () => {
     return { clock, delay, samples: () => samples };
   }
 
-  it("is what every one of the last five timers was late by", () => {
+  it("is the smallest delay among the last five timers", () => {
     const { clock, delay } = start();
 
     clock.run(900, 800, 700, 900);
@@ -374,7 +380,7 @@ describe("the delay of the event loop", () => {
     expect(delay.standingMs).toBe(900);
   });
 
-  it("is not a single pause, however long", () => {
+  it("ignores a single pause, however long", () => {
     const { clock, delay } = start();
 
     clock.run(0, 0, 0, 0, 60_000);
@@ -382,7 +388,7 @@ describe("the delay of the event loop", () => {
     expect(delay.standingMs).toBe(0);
   });
 
-  it("is gone with the first timer on time", () => {
+  it("drops as soon as one timer fires on time", () => {
     const { clock, delay } = start();
     clock.run(900, 900, 900, 900, 900);
 
@@ -391,7 +397,7 @@ describe("the delay of the event loop", () => {
     expect(delay.standingMs).toBe(1);
   });
 
-  it("is measured until it is stopped", () => {
+  it("is sampled until stop() is called", () => {
     const { clock, delay, samples } = start();
     clock.run(0, 0);
 

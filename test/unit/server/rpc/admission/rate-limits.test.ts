@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 
 import { heapBytes } from "../../../../../fixtures/heap-bytes.js";
 
-// So long that no test sees its end.
+// The window is long enough that it never ends during a test.
 const WINDOW_MS = 3_600_000;
 
 function make(limits: Partial<RateLimitSettings> = {}): RateLimits {
@@ -43,21 +43,24 @@ async function countAdmitted(calls: number, work: () => Promise<void>): Promise<
   return refusals.filter((error) => error === undefined).length;
 }
 
-describe("creations", () => {
+describe("session creations", () => {
   it.each([
     ["createsPerCallerMax", { subject: "bob" }, { caller: "desk" }],
     ["createsPerTenantMax", { subject: "bob" }, { tenantId: "globex" }],
     ["createsPerTenantMax", { subject: "" }, { caller: "desk" }],
     ["createsPerSubjectMax", { caller: "desk" }, { subject: "bob" }],
     ["createsPerSubjectMax", { caller: "desk" }, { tenantId: "globex" }],
-  ] as const)("%s admits as many as it says", async (limit, same, other) => {
-    const rates = make({ [limit]: 3 });
+  ] as const)(
+    "are admitted up to %s, with a separate count for each key",
+    async (limit, same, other) => {
+      const rates = make({ [limit]: 3 });
 
-    expect(await countAdmitted(5, () => rates.admitCreate(attempt))).toBe(3);
+      expect(await countAdmitted(5, () => rates.admitCreate(attempt))).toBe(3);
 
-    expect(await countAdmitted(1, () => rates.admitCreate({ ...attempt, ...same }))).toBe(0);
-    expect(await countAdmitted(1, () => rates.admitCreate({ ...attempt, ...other }))).toBe(1);
-  });
+      expect(await countAdmitted(1, () => rates.admitCreate({ ...attempt, ...same }))).toBe(0);
+      expect(await countAdmitted(1, () => rates.admitCreate({ ...attempt, ...other }))).toBe(1);
+    },
+  );
 
   it("are rejected with RATE_LIMITED, naming the limit and the time until the window ends", async () => {
     const rates = make({ createsPerSubjectMax: 1 });
@@ -79,7 +82,7 @@ describe("creations", () => {
     ]);
   });
 
-  it("of one tenant do not use up what their caller may create for others, S-39", async () => {
+  it("that one tenant's limit rejects do not use up the caller's limit for other tenants, S-39", async () => {
     const rates = make({ createsPerTenantMax: 3, createsPerCallerMax: 6 });
 
     expect(await countAdmitted(1000, () => rates.admitCreate(attempt))).toBe(3);
@@ -88,7 +91,7 @@ describe("creations", () => {
     expect(await countAdmitted(5, () => rates.admitCreate(other))).toBe(3);
   });
 
-  it("of one subject do not use up what its tenant and its caller may create, S-39", async () => {
+  it("that one subject's limit rejects do not use up the tenant's or the caller's limit, S-39", async () => {
     const rates = make({ createsPerSubjectMax: 2, createsPerTenantMax: 4, createsPerCallerMax: 5 });
 
     expect(await countAdmitted(1000, () => rates.admitCreate(attempt))).toBe(2);
@@ -98,7 +101,7 @@ describe("creations", () => {
     expect(await countAdmitted(5, () => rates.admitCreate({ ...other, tenantId: "b" }))).toBe(1);
   });
 
-  it("of nobody are counted for tenant and caller", async () => {
+  it("for anonymous sessions count towards the caller's limit, but not the per-subject limit", async () => {
     const rates = make({ createsPerSubjectMax: 1, createsPerCallerMax: 4 });
 
     const anonymous = { ...attempt, subject: "" };
@@ -106,29 +109,32 @@ describe("creations", () => {
     expect(await countAdmitted(5, () => rates.admitCreate(anonymous))).toBe(4);
   });
 
-  it("are not counted where the limit is 0", async () => {
+  it("are unlimited if the limits are 0", async () => {
     const rates = make();
 
     expect(await countAdmitted(1000, () => rates.admitCreate(attempt))).toBe(1000);
   });
 });
 
-describe("misses", () => {
+describe("failed session lookups (misses)", () => {
   it.each([
     ["missesPerCallerMax", { sessionId: "0fBBBBBBBBBBBBBBBBBBBBBB" }, { caller: "desk" }],
     ["missesPerSessionMax", { caller: "desk" }, { sessionId: "0fBBBBBBBBBBBBBBBBBBBBBB" }],
-  ] as const)("%s admits as many as it says", async (limit, same, other) => {
-    const rates = make({ [limit]: 3 });
+  ] as const)(
+    "are admitted up to %s, with a separate count for each key",
+    async (limit, same, other) => {
+      const rates = make({ [limit]: 3 });
 
-    expect(await countAdmitted(5, () => rates.countMiss(miss))).toBe(3);
+      expect(await countAdmitted(5, () => rates.countMiss(miss))).toBe(3);
 
-    expect(await countAdmitted(1, () => rates.countMiss({ ...miss, ...same }))).toBe(0);
-    expect(await countAdmitted(1, () => rates.countMiss({ ...miss, ...other }))).toBe(1);
-  });
+      expect(await countAdmitted(1, () => rates.countMiss({ ...miss, ...same }))).toBe(0);
+      expect(await countAdmitted(1, () => rates.countMiss({ ...miss, ...other }))).toBe(1);
+    },
+  );
 });
 
-describe("misses of one session id", () => {
-  it("do not use up the caller's, S-39", async () => {
+describe("failed lookups of one session id", () => {
+  it("do not use up the caller's limit once the per-session limit rejects them, S-39", async () => {
     const rates = make({ missesPerSessionMax: 2, missesPerCallerMax: 3 });
 
     expect(await countAdmitted(1000, () => rates.countMiss(miss))).toBe(2);
@@ -138,7 +144,7 @@ describe("misses of one session id", () => {
 });
 
 describe("a flood of new tenants, subjects, session ids and addresses", () => {
-  it("takes no more memory than the slots, S-39", async () => {
+  it("does not grow the rate limiter beyond its fixed number of slots, S-39", async () => {
     const endless = 1_000_000;
     const rates = make({
       createsPerCallerMax: endless,
@@ -158,12 +164,12 @@ describe("a flood of new tenants, subjects, session ids and addresses", () => {
 
     await flood(2);
 
-    // Kept by name, each of four times 40,000 more would take 250 B at least.
+    // One counter per name would add 4 × 40,000 counters of at least 250 bytes each.
     expect((await heapBytes()) - before).toBeLessThan(10_000_000);
   });
 });
 
-describe("a caller is counted", () => {
+describe("the rate limiter identifies a caller", () => {
   const shop: Caller = { name: "shop", roles: new Set(), tenants: undefined };
 
   it.each(["10.0.0.7:4711", "10.0.0.8:4711"])(
@@ -177,17 +183,17 @@ describe("a caller is counted", () => {
     ["127.0.0.1:4711", "address 127.0.0.1"],
     ["::1:4711", "address ::1"],
     ["[::1]:4711", "address [::1]"],
-  ])("by its address where nobody is told apart (%s)", (peer, expected) => {
+  ])("by its address if callers are not authenticated (%s)", (peer, expected) => {
     expect(callerKey(LOCAL_CALLER, peer)).toBe(expected);
   });
 
-  it("by its name and address where it is about streams", () => {
+  it("by both its name and its address when it limits streams", () => {
     expect(streamKey(shop, "10.0.0.7:1")).toBe(streamKey(shop, "10.0.0.7:2"));
     expect(streamKey(shop, "10.0.0.7:1")).not.toBe(streamKey(shop, "10.0.0.8:1"));
   });
 });
 
-describe("held streams", () => {
+describe("open watch streams", () => {
   it("are rejected at the limit for their key until one of them ends", async () => {
     const streams = new HeldStreams(2);
     const ends: (() => void)[] = [];
@@ -209,7 +215,7 @@ describe("held streams", () => {
     await Promise.all([...held, again]);
   });
 
-  it("are given back by one that fails", async () => {
+  it("release their slot if they fail", async () => {
     const streams = new HeldStreams(1);
     for (let stream = 0; stream < 3; stream += 1) {
       await expect(streams.hold("a", () => Promise.reject(new Error("it failed")))).rejects.toThrow(

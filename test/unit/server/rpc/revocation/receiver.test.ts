@@ -59,7 +59,7 @@ describe("parseReceiver", () => {
     expect(error.reason).toBe("WRONG_DEPLOYMENT");
   });
 
-  it("asks for no deployment where there is no position", () => {
+  it("requires no deployment id if the request has no position", () => {
     expect(parse({ deploymentId: "" }).position.size).toBe(0);
   });
 
@@ -94,7 +94,7 @@ describe("parseReceiver", () => {
     expect(parse({ position }).position.size).toBe(1);
   });
 
-  it("counts the hour from the replica's own generation where that is ahead of its clock", () => {
+  it("measures the one-hour limit from the instance's head generation if that is ahead of its clock", () => {
     const ahead = Number(NOW_US + HOUR_US);
     const position = [{ partition: 0, generation: NOW_US + 2n * HOUR_US, sequence: 0n }];
 
@@ -116,11 +116,11 @@ describe("parseReceiver", () => {
     [{ clientName: "a".repeat(129) }, "client_name"],
     [{ instanceId: "a".repeat(129) }, "instance_id"],
     [{ sdkVersion: "a".repeat(65) }, "sdk_version"],
-  ])("refuses %j by its bound", (overrides, field) => {
+  ])("refuses %j as out of bounds, and names the field", (overrides, field) => {
     expect(refusal(overrides).details.metadata).toMatchObject({ field });
   });
 
-  it("accepts the same fields at their bounds", () => {
+  it("accepts tenant ids, client name, instance id and SDK version at their maximum sizes", () => {
     const receiver = parse({
       tenantIds: Array.from({ length: 64 }, (_, index) => String(index).padEnd(128, "a")),
       clientName: "a".repeat(128),

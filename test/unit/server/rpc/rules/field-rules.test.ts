@@ -50,7 +50,7 @@ interface Subject {
   readonly valid: object;
 }
 
-/** A message that breaks no rule, for each table. */
+/** Each table of field rules, with a message that satisfies all of its rules. */
 const SUBJECTS: readonly Subject[] = [
   { name: "CreateSession", table: timed.create, valid: createRequest() },
   { name: "RotateSession", table: timed.rotate, valid: rotateRequest({ bindSubject: "s" }) },
@@ -100,7 +100,7 @@ describe.each(SUBJECTS)("the rules of $name", ({ table, valid }) => {
     limit === undefined ? [] : [{ field, limit }],
   );
 
-  // S-43: made from the table, so that no field can be forgotten.
+  // S-43: the cases are generated from the rule table, so that every field with a limit is tested.
   it.each(limited)(
     "accept $field at its limits and reject it just beyond them",
     ({ field, limit }) => {
@@ -292,7 +292,7 @@ describe("revisions", () => {
       ?.field;
   }
 
-  it("stay below 16 partitions and 2^53", () => {
+  it("must have a partition below 16, and a generation and sequence below 2^53", () => {
     const top = 2n ** 53n - 1n;
 
     expect(at({ partition: 15, generation: top, sequence: top })).toBeUndefined();
@@ -315,7 +315,7 @@ describe("authentication methods", () => {
 });
 
 describe("attributes", () => {
-  it("count keys and values together, to the byte (S-13)", () => {
+  it("are limited to exactly 8192 bytes of keys and values together (S-13)", () => {
     expect(attributesFit(new Map([["k".repeat(128), "v".repeat(8064)]]))).toBe(true);
     expect(attributesFit(new Map([["k".repeat(128), "v".repeat(8065)]]))).toBe(false);
   });
@@ -392,10 +392,13 @@ function brokenField(table: RuleTable<never>, message: object): string | undefin
   return brokenRule(table as RuleTable<object>, message)?.field;
 }
 
-/** A copy of the message with another value at a path as the contract spells it. */
+/**
+ * Returns a copy of the message with `value` at `path`, which uses the field names of the .proto
+ * file.
+ */
 function withField(message: object, path: string, value: unknown): object {
   const [head = "", ...rest] = path.split(".");
-  // The fields of an item are told as those of its list.
+  // The rules name an item's fields "items.<field>", but the message here is the item itself.
   if (head === "items" && rest.length > 0) return withField(message, rest.join("."), value);
   const key = head.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
   const inner = (message as Record<string, object>)[key] ?? {};

@@ -16,7 +16,7 @@ function read(sink: ScriptedSink): StrictReader {
 }
 
 describe("Watcher", () => {
-  it("says Opened first, at the head of every partition, and replays nothing", async () => {
+  it("sends Opened first, with the head of every partition, and replays no events", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(2, 5);
 
@@ -32,7 +32,7 @@ describe("Watcher", () => {
     expect(sink.events()).toEqual([]);
   });
 
-  it("resumes at a named position without a reset and without repeating (I8)", async () => {
+  it("resumes from the client's position without a reset or a repeated event (I8)", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(2, 5);
     await bench.pass(10);
@@ -47,18 +47,21 @@ describe("Watcher", () => {
   it.each([
     ["at the first event that is left", 2, []],
     ["one before it", 1, [{ partition: 0, reason: ResetReason.TOO_OLD }]],
-  ])("resumes or resets %s (F-14)", async (_, sequence, resets) => {
-    const log = new ScriptedLog(10);
-    log.appendMany(0, 12);
-    const bench = await new WatchBench({}, log).start();
+  ])(
+    "resumes only if the log still has the events after the position: %s (F-14)",
+    async (_, sequence, resets) => {
+      const log = new ScriptedLog(10);
+      log.appendMany(0, 12);
+      const bench = await new WatchBench({}, log).start();
 
-    const sink = await bench.open({ position: [at(0, sequence)] });
+      const sink = await bench.open({ position: [at(0, sequence)] });
 
-    expect(read(sink).resets).toEqual(resets);
-    expect(sink.events()).toHaveLength(resets.length === 0 ? 10 : 0);
-  });
+      expect(read(sink).resets).toEqual(resets);
+      expect(sink.events()).toHaveLength(resets.length === 0 ? 10 : 0);
+    },
+  );
 
-  it("leaves out a partition where the client is ahead, and joins when it has caught up", async () => {
+  it("omits a partition in which the client is ahead, until the instance has caught up", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open({ position: [at(4, 2)] });
     const [opened] = sink.messages;
@@ -71,7 +74,7 @@ describe("Watcher", () => {
     expect(read(sink).applied.get(4)?.sequence).toBe(3n);
   });
 
-  it("ends with the cause behind when the client is ahead for L", async () => {
+  it("ends the stream with the cause 'behind' if the client stays ahead for the staleness bound", async () => {
     const bench = await new WatchBench().start();
     await bench.open({ position: [at(4, 0, FIRST_GENERATION + 5)] });
 
@@ -82,7 +85,7 @@ describe("Watcher", () => {
     expect(bench.ends).toEqual(["behind"]);
   });
 
-  it("stays open where a partition is silent, and tells of it when it answers (F-17)", async () => {
+  it("stays open if one partition does not respond, and reports that partition once it does (F-17)", async () => {
     const bench = new WatchBench();
     bench.log.held.add(8);
     await bench.start();
@@ -121,7 +124,7 @@ describe("Watcher", () => {
     expect(bench.watchers.size).toBe(0);
   });
 
-  it("sends events beyond the ring from the log, then goes on live (I6)", async () => {
+  it("replays events older than the ring buffer from the log, then sends live events (I6)", async () => {
     const bench = await new WatchBench({ ringCapacity: 16 }).start();
     bench.log.appendMany(1, 1000);
     await bench.pass(10);
@@ -150,7 +153,7 @@ describe("Watcher", () => {
     expect(reader.applied.get(1)?.sequence).toBe(550n);
   });
 
-  it("carries on into a new generation where nothing it was told was lost", async () => {
+  it("continues into a new generation without a reset if no event that it sent was lost", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open();
     bench.log.appendMany(1, 3);
@@ -165,7 +168,7 @@ describe("Watcher", () => {
     expect(reader.applied.get(1)?.generation).toBe(BigInt(FIRST_GENERATION + 1_000_000));
   });
 
-  it("resets a watcher that was told of events that are lost", async () => {
+  it("sends a reset if a new generation has lost events that it already sent", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open();
     bench.log.appendMany(1, 3);
@@ -179,7 +182,7 @@ describe("Watcher", () => {
     expect(reader.applied.get(1)?.sequence).toBe(1n);
   });
 
-  it("says Reset before anything else about its partition, however busy the others are", async () => {
+  it("sends Reset before any other message about that partition, even if other partitions are busy", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(0, 3);
     await bench.pass(10);
@@ -189,8 +192,8 @@ describe("Watcher", () => {
     bench.log.appendMany(1, 2000);
     await bench.pass(110);
 
-    // The reset is found while a batch of the other partition goes out, and by the time that is
-    // taken the next Progress is due.
+    // The watcher detects the reset while it is sending a batch of the other partition. By the time
+    // the client has read that batch, the next Progress message is due.
     for (const waitMs of [1, 1, 800, 800, 800, 800, 1, 1, 1, 1, 1, 1]) {
       await bench.pass(waitMs);
       sink.take();
@@ -202,7 +205,7 @@ describe("Watcher", () => {
     expect(sink.kinds()).toContain("progress");
   });
 
-  it("tells of every partition at least every L/3, idle ones too (F-16)", async () => {
+  it("sends Progress for every partition, even an idle one, at least three times per staleness bound (F-16)", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open();
     const before = sink.messages.length;
@@ -216,7 +219,7 @@ describe("Watcher", () => {
     expect(progress.every(({ ranges }) => ranges.length === 16)).toBe(true);
   });
 
-  it("tells of progress in time while one partition never rests", async () => {
+  it("still sends Progress while one partition has new events continuously", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open();
 
@@ -255,7 +258,7 @@ describe("Watcher", () => {
     expect(sink.events().map(({ target }) => target?.$case)).toEqual(["all"]);
   });
 
-  it("puts at most 256 events and 32 KB in a message, but for a larger event alone", async () => {
+  it("puts at most 256 events and 32 KB in a message, and sends a larger event alone", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open();
 
@@ -270,7 +273,7 @@ describe("Watcher", () => {
         : [],
     );
     expect(batches.every(({ events }) => events <= 256)).toBe(true);
-    // 32 KB of events, and a range.
+    // A message may hold 32 KB of events plus a few bytes for its revision range.
     const large = batches.filter(({ size = 0 }) => size > 32 * 1024 + 64);
     expect(large.map(({ events }) => events)).toEqual([1]);
     expect(read(sink).events).toHaveLength(641);

@@ -17,7 +17,7 @@ function filled(capacity: number, count: number): EventRing {
 }
 
 describe("EventRing", () => {
-  it("keeps what it is given until it is full", () => {
+  it("retains every appended event up to its capacity", () => {
     const ring = filled(4, 4);
 
     expect(ring.size).toBe(4);
@@ -27,7 +27,7 @@ describe("EventRing", () => {
     ]);
   });
 
-  it("drops the oldest when it overflows, and says so of what came before", () => {
+  it("drops the oldest event on overflow, and locates earlier revisions as 'before'", () => {
     const ring = filled(4, 5);
 
     expect(ring.size).toBe(4);
@@ -38,7 +38,7 @@ describe("EventRing", () => {
     ]);
   });
 
-  it("places its head, what is ahead of it, and other generations", () => {
+  it("locates its head as 'current', later revisions as 'after' and older generations as 'before'", () => {
     const ring = filled(4, 2);
 
     expect(ring.locate(at(12))).toBe("current");
@@ -58,7 +58,7 @@ describe("EventRing", () => {
     }).toThrow("Cannot append");
   });
 
-  it("is empty at its new place after a restart", () => {
+  it("is empty after a restart, and continues from the new revision", () => {
     const ring = filled(4, 4);
 
     ring.restart(at(0, 8));

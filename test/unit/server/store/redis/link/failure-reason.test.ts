@@ -1,12 +1,12 @@
 import { failureReason, meaningOf } from "#server/store/redis/link/failure-reason.js";
 import { describe, expect, it } from "vitest";
 
-/** As Redis's answers, the system's errors and the driver's own come. */
+/** Builds an error like those from Redis, the operating system or the Redis driver. */
 function error(message: string, fields: object = {}): Error {
   return Object.assign(new Error(message), fields);
 }
 
-describe("the reason of a failure", () => {
+describe("the reason for a Redis failure", () => {
   it.each([
     ["WRONGPASS", error("WRONGPASS invalid username-password pair or user is disabled.")],
     ["NOAUTH", error("NOAUTH Authentication required.")],
@@ -44,7 +44,7 @@ describe("the reason of a failure", () => {
         "All sentinels are unreachable. Retrying from scratch after 70ms. Last error: Connection is closed.",
       ),
     ],
-    // Said before any was asked.
+    // The driver reports this before it has contacted any Sentinel.
     ["CLOSED", error("All sentinels are unreachable. Retrying from scratch after 70ms.")],
     [
       "NO_PRIMARY",
@@ -56,7 +56,7 @@ describe("the reason of a failure", () => {
     ],
     ["UNKNOWN", error("hunter2 at 10.0.0.7")],
     ["UNKNOWN", "hunter2"],
-  ])("is %s and nothing of the text (%#)", (reason, failure) => {
+  ])("is the code %s, without any of the error's text (%#)", (reason, failure) => {
     expect(failureReason(failure)).toBe(reason);
   });
 
