@@ -239,7 +239,7 @@ export default defineConfig(
     files: SOURCE,
     plugins: { regexp },
     rules: {
-      // One header of a stranger must not hold up the event loop.
+      // A crafted request header must not be able to block the event loop.
       "regexp/no-super-linear-backtracking": ["error", { report: "potential" }],
       "regexp/no-super-linear-move": ["error", { report: "potential" }],
       "max-lines-per-function": ["error", { max: 70, skipBlankLines: true, skipComments: true }],

@@ -82,7 +82,15 @@ describe("a tenant or subject precondition that is not met", () => {
     ["another tenant", { tenantId: "globex" }],
     ["another subject", { tenantId: "acme", subject: "mallory" }],
     ["an empty subject", { tenantId: "acme", subject: "" }],
-    ["a subject in another tenant", { tenantId: "globex", subject: "alice" }],
+    [
+      "the same subject in another tenant",
+      {
+        tenantId: "globex",
+        get subject() {
+          return subject;
+        },
+      },
+    ],
   ])("gets the same response as a nonexistent session: %s", async (_name, condition) => {
     const partition = Number.parseInt(sessionId.slice(0, 2), 16);
     const ghost = { sessionId: mintSessionId(partition), token: unknownToken(partition) };
