@@ -160,7 +160,7 @@ export class Decider {
     }
     if (holdsForMs === 0)
       throw unavailable(
-        "cannot sign an assertion, because the validation may not be cached; incident mode may have turned caching off",
+        "cannot sign an assertion: the session's validation result is not cacheable, so the assertion would expire immediately; check whether incident mode has turned caching off",
       );
     return { session, issuedAtMs, expiresAtMs: issuedAtMs + holdsForMs };
   }
