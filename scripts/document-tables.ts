@@ -199,7 +199,7 @@ function fixedLimitsTable(): string {
 
 function sheddingTable(): string {
   return table(
-    ["Refused from", "Served again below", "Limit per caller", "Methods"],
+    ["Refused from a load of", "Served again below", "Limit per caller", "Methods"],
     SHEDDING_CLASSES.map((name, index) => {
       const { from, until } = SHEDDING_SHARES[index] ?? { from: NaN, until: NaN };
       const methods = Object.entries(SHEDDING_CLASS_OF)
@@ -303,7 +303,7 @@ function optionsTable(): string {
 
 /** Lists the outbound connections of the authority and the command line (S-50). */
 function outboundTable(): string {
-  const wait = `indefinitely, at least every ${formatDuration(RECONNECT_DELAY_MAX_MS)}`;
+  const wait = `indefinitely, with at most ${formatDuration(RECONNECT_DELAY_MAX_MS)} between attempts`;
   const connecting = formatDuration(CONNECT_TIMEOUT_MS);
   return table(
     ["From", "To", "Connections", "Connect timeout", "Call timeout", "After a failure"],
@@ -311,31 +311,31 @@ function outboundTable(): string {
       [
         "the authority",
         "Redis, `COATCHECK_REDIS_URL`",
-        "3, plus 1 once a caller waits for Redis replicas; in a cluster, per node",
+        "3 connections, and a fourth once a revocation has waited for Redis replicas. In a Redis Cluster, these numbers apply to each node",
         connecting,
         formatDuration(COMMAND_TIMEOUT_MS),
-        `reconnects ${wait}; does not retry the call`,
+        `reconnects ${wait}; does not retry the failed Redis command`,
       ],
       [
         "the authority",
         "the Sentinels that the URL names",
-        "1 while it looks for the primary",
+        "1 connection, open only while the authority asks for the address of the Redis primary",
         connecting,
         formatDuration(COMMAND_TIMEOUT_MS),
-        `tries the next Sentinel, then retries all of them ${wait}`,
+        `tries the next Sentinel, then retries all Sentinels ${wait}`,
       ],
       [
         "the authority",
         "[an OpenTelemetry collector](monitoring.md), if configured",
-        "for traces and metrics",
+        "connections for exporting traces and metrics",
         "part of the call timeout",
         "10s",
-        "retries until the timeout, then drops the data and logs that",
+        "retries the export until the timeout, then drops the data and logs the failure",
       ],
       [
         "`coatcheck doctor`",
         "Redis, `COATCHECK_REDIS_URL`",
-        "1",
+        "1 connection",
         connecting,
         formatDuration(INSPECTION_TIMEOUT_MS),
         "reports the error",
@@ -343,7 +343,7 @@ function outboundTable(): string {
       [
         "other `coatcheck` commands",
         "the authority, `--target`",
-        "1",
+        "1 connection",
         "part of the call timeout",
         formatDuration(COMMAND_DEADLINE_MS),
         "reports the error",
@@ -351,7 +351,7 @@ function outboundTable(): string {
       [
         "`coatcheck probe`",
         "the authority, each `--target`",
-        "3 per SDK instance, plus 1",
+        "3 connections for each SDK process that the probe starts, and 1 for the probe itself",
         "part of the call timeout",
         formatDuration(PROBE_DEADLINE_MS),
         "reports and counts the error, and retries in the next round",
@@ -359,7 +359,7 @@ function outboundTable(): string {
       [
         "the image's health check",
         "the authority in the same container",
-        "1",
+        "1 connection",
         "part of the call timeout",
         formatDuration(HEALTH_DEADLINE_MS),
         "reports the error",

@@ -35,7 +35,9 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Values in one serialized Java field that `coatcheck import` reads", 1_000_000],
   ],
   "rpc/rules/refusal-rules.ts": [["Sessions in `ReportRefusals`", 64]],
-  "rpc/rules/revocation-rules.ts": [["Tenants in a watch or Sync request", 64]],
+  "rpc/rules/revocation-rules.ts": [
+    ["Tenants in a `WatchRevocations` or `SyncRevocations` request", 64],
+  ],
   "rpc/rules/admin-rules.ts": [
     ["Page size of `FindSessions`", 256],
     ["Page size of `ListAuditEvents`", 500],
@@ -47,7 +49,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   ],
   "rpc/migration/import-sessions.ts": [
     [
-      "Remaining lifetime that an import assumes for a session in the source store",
+      "Time for which an import assumes that a session can still be valid in the source store",
       400 * DAY_MS,
       "ms",
     ],
@@ -59,25 +61,38 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
       "ms",
     ],
   ],
-  "session/rules/rotation.ts": [["Rotated-out tokens that are remembered per session", 4]],
+  "session/rules/rotation.ts": [
+    ["Earlier tokens of a session that the authority remembers after rotations", 4],
+  ],
   "store/memory/partition/cutoff-table.ts": [
-    ["Client ids of one tenant that can have a bulk revocation in effect at once", 1000],
+    [
+      "Client ids per tenant for which a `RevokeTenantSessions` call with `client_id` is in effect",
+      1000,
+    ],
   ],
   "authority/fixed-limits.ts": [
     ["Response size", 8_388_608, "bytes"],
-    ["Age at which a client is asked to replace its connection, ± 10 %", 1_800_000, "ms"],
-    ["Time for calls to finish after their connection has reached that age", 30_000, "ms"],
+    [
+      "Age of a connection at which the authority asks the client to reconnect, ± 10 %",
+      1_800_000,
+      "ms",
+    ],
+    [
+      "Time for calls to finish after the authority has asked their client to reconnect",
+      30_000,
+      "ms",
+    ],
     ["Time after which a connection without calls is closed", 900_000, "ms"],
     ["Interval between the authority's keepalive pings", 30_000, "ms"],
     ["Time for a client to respond to a keepalive ping", 10_000, "ms"],
     ["Duration of a graceful shutdown", 25_000, "ms"],
     ["Period over which a shutdown spreads the reconnection of watch streams", 5000, "ms"],
     [
-      "Revocations per instance that wait for `replicated` or `everywhere`; further ones return immediately",
+      "Revocation calls per instance that wait for the propagation level `replicated` or `everywhere`; further calls return without waiting",
       1000,
     ],
     [
-      "Time without a read of the revocation log before an instance reports that it is not ready",
+      "Time for which an instance can fail to read the revocation log before it reports that it is not ready",
       1000,
       "ms",
     ],
@@ -117,6 +132,6 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "store/archive.ts": [["Retention of ended sessions that await archiving", 7 * DAY_MS, "ms"]],
   "store/statistics.ts": [
     ["Days for which session statistics are retained", 31],
-    ["Tenants with their own statistics, per partition and day", 1000],
+    ["Tenants for which separate statistics are recorded, per partition and day", 1000],
   ],
 };

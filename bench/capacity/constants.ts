@@ -12,18 +12,24 @@ export const SOURCES = [
 
 /** The symbols of the page's formulas, each with its unit and meaning. */
 export const SYMBOLS = {
-  validate: ["µs", "Authority CPU for a validation that writes a touch"],
+  validate: ["µs", "Authority CPU for a validation that records session activity"],
   create: ["µs", "Authority CPU for a creation that evicts an older session"],
   revoke: ["µs", "Authority CPU for a revocation"],
   message: ["µs", "Authority CPU to send one stream message to one of 1,000 services"],
-  sync: ["µs", "Authority CPU for each additional Sync, including the stream's progress messages"],
+  sync: [
+    "µs",
+    "Authority CPU for each additional Sync request, including the progress messages on the client's watch stream",
+  ],
   pulls: ["cores", "CPU that each instance needs to read the revocation log at the maximum rate"],
-  redisValidate: ["µs", "Redis CPU for a validation that writes a touch"],
+  redisValidate: ["µs", "Redis CPU for a validation that records session activity"],
   redisCreate: ["µs", "Redis CPU for a creation that evicts an older session"],
   redisRevoke: ["µs", "Redis CPU for a revocation"],
   redisPulls: ["cores", "Redis CPU for one instance's reads of the revocation log"],
   session: ["B", "Redis memory for a session with a device and 200 B of attributes"],
-  request: ["B", "Redis memory for a creation's idempotency record, which lasts ten minutes"],
+  request: [
+    "B",
+    "Redis memory for the record that makes a session creation idempotent for ten minutes",
+  ],
   audit: ["B", "Redis memory for one audit entry"],
   watcher: ["B", "Resident memory in an instance for one service's stream and two connections"],
   entry: ["B", "Heap in a service for one cached session"],

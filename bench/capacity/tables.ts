@@ -80,7 +80,7 @@ function treeTable(costs: Costs): string {
     [2, 4, 8, 16, 32].map((replicas) => {
       const load = { revocationsPerSecond: 20, syncsPerSecond: (3 * services) / seconds };
       const times = simulated({ services, replicas, ...load, isOneProcess: false }, costs);
-      return [`${seconds} s`, replicas, ...(times ?? ["Overloaded by Syncs", "–"])];
+      return [`${seconds} s`, replicas, ...(times ?? ["Overloaded by Sync requests", "–"])];
     }),
   );
   return table(["L", "Instances", "p50 (ms)", "p99 (ms)"], rows);

@@ -20,7 +20,7 @@ end`;
 
 /** The sentence for the report of a scenario that uses copies. */
 export const COPIES_NOTE =
-  "The first 1,000 sessions are created through the authority. The rest are copied inside Redis, each with its own id, token, subject digest and index, and are not in the reaper's expiry queue.";
+  "The first 1,000 sessions are created through the authority. The other sessions are copies made directly in Redis, each with its own id, token, subject and index entry. The copies are not scheduled for background expiry.";
 
 /** Seeds `count` sessions, a multiple of the hot set, far faster than creating them would. */
 export async function seedByCopying(bench: Bench, stage: Stage, count: number): Promise<Seeded[]> {

@@ -69,8 +69,8 @@ export interface SessionClient extends AsyncDisposable {
    */
   validate(token: TokenLike | null | undefined, options?: ValidateOptions): Promise<Validation>;
   /**
-   * Validates a token that may belong to any of this client's tenants. Read `session.tenantId` in
-   * the result to find out which. Otherwise it behaves like `validate`.
+   * Validates a token that may belong to any of this client's tenants. `session.tenantId` in the
+   * result names the token's tenant. Otherwise it behaves like `validate`.
    */
   validateAnyTenant(
     token: TokenLike | null | undefined,
@@ -148,30 +148,33 @@ export interface SessionClient extends AsyncDisposable {
    * Watches a session on behalf of a long-lived connection, such as a WebSocket. The returned
    * signal aborts when the session ends. Call `close()` on the result when the connection closes.
    *
-   * Following does not extend the idle deadline. A client can follow up to 100,000 connections;
-   * beyond that, the signal is already aborted with `too-many-calls`.
+   * Watching a session does not count as activity, so it does not extend the idle deadline. A
+   * client can follow up to 100,000 connections; beyond that, the signal is already aborted with
+   * `too-many-calls`.
    */
   follow(token: TokenLike | null | undefined): Follow;
   /**
    * Opens the connections and resolves once the cache can be used, or once the authority reports
-   * that caching is turned off. Waiting is optional: until then, validations go to the authority.
+   * that caching is turned off. You do not have to await `ready()`: until the cache can be used,
+   * validations go to the authority.
    *
-   * Rejects with a {@link SessionAuthorityError} after three consecutive Syncs fail for a cause
-   * that needs intervention, such as an unknown or unauthorized caller, a rejected certificate or
-   * an invalid address. It also rejects if the client is closed or `signal` aborts. For any other
-   * failure it keeps waiting.
+   * Rejects with a {@link SessionAuthorityError} if three consecutive Sync requests fail for a
+   * reason that a retry cannot fix, such as an unknown or unauthorized caller, a rejected
+   * certificate or an invalid address. It also rejects if the client is closed or `signal` aborts.
+   * For any other failure it keeps waiting.
    */
   ready(options?: ReadyOptions): Promise<void>;
   /**
-   * Calls `listener` for each revocation event that this client receives or causes. Events can be
-   * missed if the client cannot resume the revocation log. An error that the listener throws is
-   * logged and ignored. Returns a function that unsubscribes.
+   * Calls `listener` for each revocation event that this client receives or causes. The listener
+   * can miss events if the client loses its position in the revocation log. An error that the
+   * listener throws is logged and ignored. Returns a function that unsubscribes.
    */
   onRevoked(listener: (event: RevocationEvent) => void): () => void;
   /**
    * Calls `listener` once when a session that this client found valid is revoked, is replaced, or
-   * expires and can no longer be recovered. Notifications have no time bound, so use this for
-   * cleanup and use `follow` for access control. Returns a function that unsubscribes.
+   * expires and can no longer be recovered. There is no limit on how late the listener is called,
+   * so use `onEnded` for cleanup and `follow` for access control. Returns a function that
+   * unsubscribes.
    */
   onEnded(listener: (ended: EndedSession) => void): () => void;
   /**

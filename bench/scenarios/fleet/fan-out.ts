@@ -109,8 +109,8 @@ export const scenario: Scenario = {
         },
       ],
       notes: [
-        "One authority instance sends each revocation either to SDK clients with L = 60 s, or to raw gRPC streams that decode nothing. The baseline is a plain grpc-js server that writes a recorded message to raw streams. All receivers of a setup run in one process, each with its own connection, so the times include their work.",
-        `Every receiver got each revocation exactly once. Up to ten clients had the session cached, and they stopped accepting it when the event arrived. From the fewest clients to the most, a round has ${new Intl.ListFormat("en-GB").format(sizes.map((size) => String(size.revocations)))} revocations. In a round with fewer than 100, p99 is the slowest revocation.`,
+        "One authority instance sends each revocation either to SDK clients with L = 60 s, or to raw gRPC streams that decode nothing. The baseline is a plain grpc-js server that writes a recorded message to raw streams. All receiving clients run in one process, each with its own connection. The measured times include the time that this process needs to handle all their messages.",
+        `Every receiver got each revocation exactly once. Up to ten clients had the session cached, and they stopped accepting it when the event arrived. For the client counts in the table, in order, one round consists of ${new Intl.ListFormat("en-GB").format(sizes.map((size) => String(size.revocations)))} revocations. If a round has fewer than 100 revocations, its p99 is the time of the slowest one.`,
       ],
     };
   },

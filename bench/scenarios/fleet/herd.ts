@@ -73,7 +73,7 @@ export const scenario: Scenario = {
         cpuOf("reconnection", rounds, "SDKs"),
       ],
       notes: [
-        `The scenario pauses a process with ${formatNumber(count)} SDK clients, kills and replaces their authority instance, revokes a session, and resumes the process. L is 60 s. Afterwards, every client had a new stream and a valid lease, and had received the revocation exactly once. No client was reset.`,
+        `The scenario pauses a process with ${formatNumber(count)} SDK clients, kills and replaces their authority instance, revokes a session, and resumes the process. L is 60 s. Afterwards, every client had a new watch stream and a valid cache lease, and had received the revocation exactly once. No client lost its position in the revocation log.`,
       ],
     };
   },

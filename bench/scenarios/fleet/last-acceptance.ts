@@ -77,7 +77,7 @@ export const scenario: Scenario = {
     return {
       figures: [
         ratio(
-          "p99 after the OK at 200 revocations per second, relative to the baseline's p99",
+          "p99 delay after the revocation returned OK, at 200 revocations per second, relative to the baseline's p99",
           [
             latency(
               "ours",
@@ -110,8 +110,8 @@ export const scenario: Scenario = {
         }),
       ],
       notes: [
-        "An SDK client in its own process caches each session. The scenario records when the client stops accepting the session, and confirms that with `peek`. A value of 0 means that this happened before the revoking caller received its OK.",
-        `At the three rates, a round has ${few}, ${some} and ${formatNumber(many)} revocations, sent on a fixed schedule. The baseline is the round trip of a recorded message on a plain grpc-js stream, 200 times per second.`,
+        "An SDK client in its own process caches each session. The scenario records when the client stops accepting the session, and confirms that with `peek`. A value of 0 means that the client stopped accepting the session before the revocation call returned OK.",
+        `For the three rates in the table, in order, one round consists of ${few}, ${some} and ${formatNumber(many)} revocations, sent on a fixed schedule. The baseline is the round trip of a recorded message on a plain grpc-js stream, 200 times per second.`,
       ],
     };
   },

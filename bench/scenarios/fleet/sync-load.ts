@@ -84,8 +84,8 @@ export const scenario: Scenario = {
         ),
       ],
       notes: [
-        `L is ${boundMs / 1000} s. CPU per Sync is the process's total CPU time divided by the number of successful Syncs, so it includes progress messages, pings and reads of the log. There were ${failures} failed Syncs. No client was reset, and every client had a stream and a valid lease afterwards.`,
-        "Memory per client is the growth between the two sizes after garbage collection. Each client has one watch stream and two connections.",
+        `L is ${boundMs / 1000} s. Each client polls for missed revocations with Sync requests. CPU per Sync is the process's total CPU time divided by the number of successful Sync requests. It therefore includes background work, such as stream progress messages, pings and reads of the revocation log. There were ${failures} failed Sync requests. No client lost its position in the revocation log. Afterwards, every client had an open watch stream and a valid cache lease.`,
+        "Memory per client is calculated from the difference in memory between the two client counts, measured after garbage collection. Each client has one watch stream and two connections.",
       ],
     };
   },

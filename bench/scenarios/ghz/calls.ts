@@ -18,7 +18,7 @@ export const scenario: Scenario = {
       heading: "Call",
       rows: {
         "validate-hot": "Validate, among 1,000 sessions",
-        "validate-uniform": "Validate, with a touch each time",
+        "validate-uniform": "Validate and record activity every time",
         batch: "Validate a batch of 64 tokens",
         create: "Create, evicting an older session",
         rotate: "Rotate",
@@ -77,7 +77,7 @@ export const scenario: Scenario = {
       ],
       notes: [
         "ghz runs each workload of the load-testing kit against a single instance. The instance is saturated, so the latencies include queueing. CPU times are per call.",
-        `The workload with a touch each time picks from ${formatNumber(copies.length)} sessions and records the activity in Redis on every validation, as happens if a session is validated less than once a minute. ${COPIES_NOTE}`,
+        `The workload that records activity every time picks from ${formatNumber(copies.length)} sessions. Each of its validations writes to Redis, as happens in production if a session is validated less than once a minute. ${COPIES_NOTE}`,
       ],
     };
   },

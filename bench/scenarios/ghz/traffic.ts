@@ -93,7 +93,7 @@ export const scenario: Scenario = {
         },
       ],
       notes: [
-        `ghz runs the \`watch\`, \`mixed\` and \`stepped\` workloads of the load-testing kit once each. In \`watch\`, ${formatNumber(watch.reports[0]?.count ?? 0)} streams were open at once, and none ended early. The \`mixed\` workload reached these calls per second: ${rates}.`,
+        `ghz runs the \`watch\`, \`mixed\` and \`stepped\` workloads of the load-testing kit once each. In \`watch\`, ${formatNumber(watch.reports[0]?.count ?? 0)} streams were open at once, and none ended early. The \`mixed\` workload reached these rates, in calls per second: ${rates}.`,
         "The plot shows the `stepped` workload. ghz shares the machine with the authority, so the rise in latency also reflects the limit of ghz itself.",
       ],
     };

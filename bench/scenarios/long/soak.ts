@@ -69,7 +69,7 @@ export const scenario: Scenario = {
       plots,
       notes: [
         ...notes,
-        `To measure Redis memory, a separate deployment holds ${exact(count)} sessions of each kind. The figure is the growth of \`used_memory\` per session, so it includes every key. A session uses less after ten minutes, when its creation's idempotency record has expired.`,
+        `To measure Redis memory, a separate deployment holds ${exact(count)} sessions of each kind. The figure is the growth of \`used_memory\` per session, so it includes every key. A session uses less memory after ten minutes, because the record that makes its creation idempotent expires then.`,
       ],
     };
   },
@@ -123,8 +123,8 @@ async function soak(bench: Bench): Promise<Required<Findings>> {
       },
     ],
     notes: [
-      `The load created, rotated and revoked ${exact(lives)} sessions (${exact((LIVES_PER_SECOND * turns * intervalMs) / 1000)} were planned), and a second client checked each step. Another ${exact(validations)} validations were correct, and ${exact(watchers)} short-lived clients each connected, received a revocation and closed. Validations that returned \`unavailable\` were retried, which happened ${unavailable} times.`,
-      "The growth is fitted to the second half of the run. During the first half, the instance collects the five minutes of events that it retains for a failover, and the caches (500 entries) and event buffers (256 events) fill up.",
+      `The load generator created, rotated and revoked ${exact(lives)} sessions (${exact((LIVES_PER_SECOND * turns * intervalMs) / 1000)} were planned), and a second client checked each step. Another ${exact(validations)} validations were correct, and ${exact(watchers)} short-lived clients each connected, received a revocation and closed. During the run, ${unavailable} validations returned \`unavailable\` and needed a retry.`,
+      "Memory growth is the slope of a line fitted to the second half of the run. The first half is excluded, because the caches (500 entries) and event buffers (256 events) are still filling. The instance also retains five minutes of revocations, to replay them after a Redis failover.",
     ],
   };
 }

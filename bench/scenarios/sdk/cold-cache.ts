@@ -96,7 +96,7 @@ export const scenario: Scenario = {
         ),
       ],
       notes: [
-        `A new client validates ${formatNumber(count)} sessions once each. Every result came from the authority and was valid for the right subject. The memory of a cached session includes its token digest, revisions, index entries and a pending touch.`,
+        `A new client validates ${formatNumber(count)} sessions once each. Every result came from the authority and was valid for the right subject. The memory of a cached session includes its token digest, log revisions, index entries and one activity record that has not been reported yet.`,
       ],
     };
   },

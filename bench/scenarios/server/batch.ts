@@ -68,7 +68,7 @@ export const scenario: Scenario = {
         ...throughputFigures(rounds),
       ],
       notes: [
-        `The lean generator keeps ${CONCURRENCY} batches in flight. The scenario avoids ghz, which spends much of its time decoding the responses. The baseline is a Redis script that performs only the two reads of a validation.`,
+        `The lean load generator keeps ${CONCURRENCY} batches in flight. The scenario avoids ghz, which spends much of its time decoding the responses. The baseline is a Redis script that performs only the two reads of a validation.`,
       ],
     };
   },

@@ -122,9 +122,13 @@ export const scenario: Scenario = {
     }
     return {
       figures: [
-        ratio("Goodput at 3 ×, relative to capacity", [figure("3 ×", "goodput"), capacity], {}),
         ratio(
-          `Goodput at ${NARROW}, relative to capacity`,
+          "Goodput at a load of 3 ×, relative to capacity",
+          [figure("3 ×", "goodput"), capacity],
+          {},
+        ),
+        ratio(
+          `Goodput at a load of ${NARROW}, relative to capacity`,
           [figure(NARROW, "goodput"), capacity],
           {},
         ),
@@ -147,8 +151,8 @@ export const scenario: Scenario = {
         ]),
       ],
       notes: [
-        `The capacity is the validation rate with 256 calls in flight. The lean generator then offers validations at fixed rates on ${CONNECTIONS} connections, and ${REVOCATIONS_PER_SECOND} revocations per second on another connection. The instance has its default limits. The generator never retries or cancels a call.`,
-        `Goodput counts the validations that succeed within ${formatNumber(DEADLINE_MS)} ms of their scheduled start. A call is not sent if all 256 streams of its connection are in use. Rates cover the last two thirds of each step, and latencies cover all calls that were sent, including failed calls.`,
+        `The capacity is the validation rate with 256 calls in flight. The lean load generator then offers validations at fixed rates on ${CONNECTIONS} connections, and ${REVOCATIONS_PER_SECOND} revocations per second on another connection. The instance has its default limits. The generator never retries or cancels a call.`,
+        `Goodput counts the validations that succeed within ${formatNumber(DEADLINE_MS)} ms of their scheduled start. A call is not sent if all 256 streams of its connection are in use. Rates are measured over the last two thirds of each load level. Latencies include every call that was sent, even if it failed.`,
       ],
     };
   },

@@ -34,7 +34,7 @@ export const scenario: Scenario = {
         ...throughputFigures(rounds),
       ],
       notes: [
-        `The lean generator keeps ${CONCURRENCY} validations in flight and alternates between the instances, as the SDK does with a target such as \`ipv4:a,b\`. Both instances share the machine's cores with Redis and the generator.`,
+        `The lean load generator keeps ${CONCURRENCY} validations in flight and alternates between the instances, as the SDK does with a target such as \`ipv4:a,b\`. Both instances share the machine's cores with Redis and the generator.`,
       ],
     };
   },

@@ -70,7 +70,7 @@ export const scenario: Scenario = {
           { atMost: 1.6 },
         ),
         ratio(
-          "Call rate with the lean generator, relative to the baseline",
+          "Call rate with the lean load generator, relative to the baseline",
           rates(lean, "validate, lean", "echo, lean"),
           {},
         ),
@@ -78,7 +78,7 @@ export const scenario: Scenario = {
         ...throughputFigures(lean),
       ],
       notes: [
-        `The load validates ${formatNumber(sessions.length)} sessions, with 50 calls in flight on 4 connections. The baseline server receives the same requests and returns the ${reply.length} bytes of a recorded response, without decoding or encoding anything.`,
+        `The load generator validates ${formatNumber(sessions.length)} sessions, with 50 calls in flight on 4 connections. The baseline server receives the same requests and returns the ${reply.length} bytes of a recorded response, without decoding or encoding anything.`,
       ],
     };
   },

@@ -36,7 +36,7 @@ export const scenario: Scenario = {
         ...throughputFigures(rounds),
       ],
       notes: [
-        `Each size has its own instance and Redis. The lean generator picks each token at random, from ${formatNumber(count)} sessions in the large deployment. Neither deployment writes a touch during the run. ${COPIES_NOTE}`,
+        `Each session count is measured on its own authority instance and Redis. The lean load generator picks each token at random, from ${formatNumber(count)} sessions in the large deployment. Neither deployment records session activity during the run. ${COPIES_NOTE}`,
       ],
     };
   },

@@ -99,7 +99,7 @@ export const scenario: Scenario = {
         ...throughputFigures(rounds),
       ],
       notes: [
-        `The scenario captures script calls from a running instance with \`MONITOR\`, and \`redis-benchmark\` replays them in a pipeline. The batch has ${batch.sessions.length} tokens. The Redis Function has the script's source as its body, so it also creates its closures on every call.`,
+        `The scenario captures script calls from a running instance with \`MONITOR\`, and \`redis-benchmark\` replays them in a pipeline. The batch has ${batch.sessions.length} tokens. The Redis Function wraps the script's unchanged source, so it defines its Lua helper functions on every call, just as the script does.`,
         `The validation script ran these commands: ${describe(single)}. The baseline runs ${describe(bare)}, and returns the session data.`,
       ],
     };

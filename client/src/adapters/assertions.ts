@@ -43,7 +43,7 @@ export interface AssertionClaims {
     /** The acting party. */
     readonly sub: string;
   };
-  /** The session attributes that the edge's rule selects. */
+  /** The session attributes that the edge is configured to pass on to this service. */
   readonly attributes: Readonly<Record<string, string>>;
 }
 
@@ -53,16 +53,18 @@ export interface VerifierOptions {
   readonly jwksUrl: string;
   /** The expected `iss` claim, as configured in the edge. */
   readonly issuer: string;
-  /** The expected `aud` claim: this service's name in the edge's rule. */
+  /**
+   * The expected `aud` claim: the `audience` that the edge's configuration sets for this service.
+   */
   readonly audience: string;
   /**
-   * How long an expired assertion is still accepted, up to 1,000 ms. This time adds to the
-   * staleness bound. Defaults to 0.
+   * How long an expired assertion is still accepted, up to 1,000 ms. A revoked session can be
+   * accepted for this much longer than the staleness bound. Defaults to 0.
    */
   readonly clockToleranceMs?: number;
   /**
-   * How long the signing keys are cached, up to 600,000 ms. A withdrawn key is accepted for that
-   * long. Defaults to 30,000.
+   * How long the signing keys are cached, up to 600,000 ms. After a key is removed from the edge,
+   * the verifier can still accept its signatures for this long. Defaults to 30,000.
    */
   readonly keysMaxAgeMs?: number;
   /** Replaces the system clock, for tests. */
@@ -82,7 +84,8 @@ export type Verification =
       readonly kind: "invalid";
       /**
        * `no-assertion` if none was passed, and `refused` if its signature or claims are wrong.
-       * `expired` means that the request took too long to arrive; the session may still be valid.
+       * `expired` means that the assertion expired before it was verified, although the session may
+       * still be valid.
        */
       readonly outcome: "no-assertion" | "expired" | "refused";
     }

@@ -24,8 +24,9 @@ type Hook = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
 export interface FastifySessions extends FastifyPluginCallback {
   /**
    * Returns a hook that refuses requests whose session does not meet the rule. Without a rule, it
-   * requires a logged-in user. As an `onRequest` hook, it checks the session both before and after
-   * the body is read, and accepts a CSRF token only in the header.
+   * requires a logged-in user. If you register it as an `onRequest` hook, it checks the session
+   * both before and after the body is read. A CSRF token must then be in the header, not in the
+   * form.
    */
   require(rule?: Rule): Hook;
 }

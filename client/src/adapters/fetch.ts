@@ -20,9 +20,9 @@ export interface FetchOptions extends GateOptions<Request> {
    */
   readonly onRefusal?: (refusal: SessionRefusal, request: Request) => Answer;
   /**
-   * Returns the response if a wrapped handler throws while a cookie is waiting to be sent. Without
-   * a pending cookie, the error is rethrown. By default, the adapter logs the error to the console
-   * and responds with 500.
+   * Builds the error response if a wrapped handler throws after a session cookie has changed, so
+   * that the browser still receives the cookie. If no cookie has changed, the adapter rethrows the
+   * error instead. By default, the adapter logs the error to the console and responds with 500.
    */
   readonly onError?: (error: unknown, request: Request) => Answer;
 }

@@ -17,8 +17,8 @@ export interface Clock {
   wallMs(): number;
   /**
    * Calls `run` once after `delayMs` milliseconds. The timer keeps the process alive only if
-   * `keepsAlive` is passed. Pass it when a caller awaits a promise that the timer settles, or Node
-   * may exit silently during that `await`.
+   * `keepsAlive` is passed. Pass `keepsAlive` if code awaits a promise that the timer resolves,
+   * because Node could otherwise exit during that `await`.
    */
   setTimer(delayMs: number, run: () => void, keepsAlive?: "keeps-alive"): Timer;
 }

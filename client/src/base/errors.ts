@@ -10,7 +10,7 @@
  * - `closed`: the client has been closed.
  * - `unusable-reply`: the response was malformed, out of date or about another session.
  * - `too-many-calls`: the client has reached its limit of pending validations (`inFlightMax`) or of
- *   followed connections.
+ *   connections watched with `follow`.
  *
  * The other reasons correspond to the `ErrorReason` enum of the gRPC API:
  *
@@ -20,19 +20,20 @@
  * - `request-superseded`: the request was already applied, and its token cannot be returned again.
  * - `session-not-found`: no such session exists for this tenant and subject.
  * - `session-not-live`: the session has ended.
- * - `version-conflict`: the session is not at `expectedVersion`, or concurrent updates won every
- *   attempt.
+ * - `version-conflict`: the session is not at `expectedVersion`, or every attempt conflicted with a
+ *   concurrent update.
  * - `session-limit-reached`: the subject or device is at its session limit, and the policy denies
  *   new sessions.
  * - `tenant-limit-reached`: the tenant is at its limit of live sessions.
  * - `except-session-not-live`: `exceptSessionId` is not a live session of the subject.
- * - `subject-already-bound`: the session already belongs to another subject, or to this one with
- *   different settings.
+ * - `subject-already-bound`: the session is already logged in, and the call would change its
+ *   subject, policy or lifetime.
  * - `recovery-not-allowed`: the session's policy does not allow recovery.
  * - `session-still-live`: the session cannot be recovered, because it has not expired.
  * - `rate-limited`: the caller or the subject has exceeded a rate limit.
  * - `overloaded`: the authority is shedding load.
- * - `too-many-cutoffs`: the tenant is at its limit of revocations by client id.
+ * - `too-many-cutoffs`: `revokeTenant` was called with a `clientId`, but the tenant already has
+ *   such revocations in effect for the maximum number of client ids.
  * - `too-many-watchers`: the authority instance is at its limit of watch streams.
  * - `watcher-too-slow`: the client read its watch stream too slowly and was disconnected.
  * - `store-full`: the session store has no capacity for a new session.
@@ -41,7 +42,7 @@
  *   applied.
  * - `key-unavailable`: the authority instance lacks the key that decrypts the session's attributes.
  * - `unsupported-schema`: the stored data was written by a newer version of the authority.
- * - `behind`: the authority instance has not yet seen a revision that the client has seen.
+ * - `behind`: the authority instance has not yet read the revocation log as far as the client has.
  * - `wrong-deployment`: the client's log position comes from another deployment.
  * - `draining`: the authority instance is shutting down.
  * - `not-started`: the call timed out or was cancelled before it reached the session store.
@@ -158,8 +159,8 @@ export class SessionAuthorityError extends Error {
   /** The cause of a connection failure, or `undefined` if the connection was not the problem. */
   readonly connectionFailure: ConnectionFailure | undefined;
   /**
-   * Details from the authority, such as the invalid `field` and its `bound`. They never contain a
-   * token.
+   * Details from the authority, such as the name of an invalid field (`field`) and its allowed
+   * values (`bound`). They never contain a token.
    */
   readonly metadata: ReadonlyMap<string, string>;
 

@@ -3,7 +3,8 @@ import type { InitiatingEntity, RevocationReason, RotationTrigger } from "./sess
 
 /**
  * The sessions that a {@link RevocationEvent} applies to: one session, a subject's sessions, a
- * tenant's sessions, or all sessions. An event that covers a group is called a cutoff.
+ * tenant's sessions, or all sessions. An event that revokes a whole group of sessions is called a
+ * cutoff.
  */
 export type EventTarget =
   | {
@@ -41,7 +42,8 @@ export interface RevocationEvent {
   /** The event's position in the revocation log. */
   readonly revision: Revision;
   /**
-   * The event's id. It is empty if this client derived the event from the response to its own call.
+   * The event's id. It is empty if this client made the change itself and built the event from the
+   * authority's response.
    */
   readonly eventId: string;
   /**
@@ -53,7 +55,10 @@ export interface RevocationEvent {
   readonly trigger: RotationTrigger | undefined;
   /** The session or sessions that the event applies to. */
   readonly target: EventTarget;
-  /** For an event that covers a group: only sessions issued before this revision have ended. */
+  /**
+   * If the event revokes a group of sessions, it applies only to those issued before this log
+   * revision.
+   */
   readonly cutoff: Revision | undefined;
   /** The tenant of the affected sessions. It is empty if the event does not name a tenant. */
   readonly tenantId: string;

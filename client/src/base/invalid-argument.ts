@@ -7,8 +7,8 @@
  * misplaced token.
  *
  * For a number out of range, the error also passes `instanceof RangeError`, unless Node runs with
- * frozen intrinsics. To support that, the first such error defines
- * `RangeError[Symbol.hasInstance]`.
+ * frozen intrinsics. To make that check pass, the SDK defines `RangeError[Symbol.hasInstance]` when
+ * it first creates such an error.
  */
 export class InvalidArgumentError extends TypeError {
   /** Always `"InvalidArgumentError"`. */

@@ -5,7 +5,8 @@ import type { Revision } from "./revision.js";
  *
  * - `valid`: the token may be used.
  * - `malformed`: the value does not have the format or checksum of a token.
- * - `not-found`: no session has this token, or the session belongs to another tenant or audience.
+ * - `not-found`: no session has this token, or the session belongs to another tenant, or its client
+ *   id is not in `audienceClientIds`.
  * - `expired-idle`: the session was inactive for longer than its idle timeout.
  * - `expired-absolute`: the session reached its absolute deadline.
  * - `revoked`: the session was revoked.
@@ -90,8 +91,9 @@ export interface SessionEnd {
   /** The kind of party that ended the session. It is `unspecified` if the session expired. */
   readonly initiatingEntity: InitiatingEntity;
   /**
-   * The message for the user that was passed to the revocation. It is empty if there was none, and
-   * in results that the cache derived from a revocation event.
+   * The message for the user that was passed to the revocation. It is empty if no message was
+   * passed. It is also empty if the result comes from a revocation event in the cache, because
+   * events do not carry the message.
    */
   readonly reasonUser: string;
 }
@@ -196,14 +198,15 @@ export interface ValidationReply {
   /** Whether the token is valid, and if not, why. */
   readonly outcome: ValidationOutcome;
   /**
-   * The session, if `outcome` is `valid`. The authority omits it when the request names a followed
-   * session instead of a token.
+   * The session, if `outcome` is `valid`. The authority omits it if the request identifies the
+   * session by id, as `follow` does, instead of by token.
    */
   readonly session: Session | undefined;
   /** The newest revision of the partition's log when the authority computed this response. */
   readonly asOf: Revision | undefined;
   /**
-   * The revision at which the session was issued. It decides whether a cutoff covers the session.
+   * The log revision at which the session was issued. A bulk revocation applies only to sessions
+   * that were issued before its `cutoff` revision.
    */
   readonly issued: Revision | undefined;
   /** How long the token stays valid without further activity, in milliseconds. */
@@ -220,13 +223,14 @@ export interface ValidationReply {
   /** The deployment's staleness bound, in milliseconds. */
   readonly maxStalenessMs: number;
   /**
-   * Identifies the token's family: the tokens that are linked only by periodic rotations. It is
-   * `undefined` if the authority does not know the family.
+   * A value that `follow` uses to check the session without its token. It stays the same across
+   * periodic token rotations and changes with any other rotation. It is `undefined` if the
+   * authority has no such value for the session.
    */
   readonly tokenFamily?: Revision | undefined;
   /**
-   * For a followed session that expired through inactivity: how much longer it can be recovered, in
-   * milliseconds.
+   * How much longer the session can be recovered, in milliseconds. It is set only if a session that
+   * was checked by id, as `follow` does, has expired through inactivity.
    */
   readonly recoverableForMs?: number | undefined;
   /** When and why the session ended, if it has. */

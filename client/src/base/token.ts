@@ -39,7 +39,8 @@ export class Token {
 
   /**
    * Returns the secret of a `Token`, a string unchanged, and `undefined` for any other value. It
-   * recognizes a `Token` by its private field, so it never runs a getter of the value.
+   * recognizes a `Token` by a private field, so passing an untrusted object cannot run that
+   * object's getters.
    */
   static charactersOf(given: unknown): string | undefined {
     if (typeof given === "string") return given;

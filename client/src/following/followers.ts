@@ -17,8 +17,9 @@ import { UnprovenPartitions } from "./unproven-partitions.js";
 export interface Follow {
   /**
    * Aborts when the session is revoked, expires, or cannot be confirmed for `followUnprovenMaxMs`.
-   * Any rotation except a periodic one also aborts it. `signal.reason` is the {@link Validation}
-   * that explains why. The signal may already be aborted when you receive it.
+   * The signal also aborts if the token is rotated with any trigger other than `periodic`.
+   * `signal.reason` is the {@link Validation} that explains why. The signal may already be aborted
+   * when you receive it.
    */
   readonly signal: AbortSignal;
   /** Stops watching the session. The signal does not abort after this call. */

@@ -4,8 +4,8 @@ import { instantOf, type Instant } from "../base/instant.js";
 import type { Logger } from "../base/logger.js";
 
 /**
- * The cause of a failed Sync or watch stream: a {@link ConnectionFailure} if the connection failed,
- * and a {@link FailureReason} otherwise.
+ * The cause of a failed Sync request or watch stream: a {@link ConnectionFailure} if the connection
+ * failed, and a {@link FailureReason} otherwise.
  */
 export type FailureCause = FailureReason | ConnectionFailure;
 
@@ -14,7 +14,7 @@ type FreshnessCall = "sync" | "stream";
 
 /** A recorded failure of a Sync or the watch stream. */
 export interface NotedFailure {
-  /** Whether a Sync or the watch stream failed. */
+  /** Which call failed: a Sync request or the watch stream. */
   readonly call: FreshnessCall;
   /** The cause of the failure. */
   readonly cause: FailureCause;

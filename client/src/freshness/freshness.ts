@@ -5,10 +5,12 @@ import type { ValidationCache } from "../cache/validation-cache.js";
 /**
  * The state of a client's cache.
  *
- * - `fresh`: the lease is valid, and the client serves validations from its cache.
- * - `jeopardy`: the lease has expired, so the client may have missed revocations. It uses only
- *   entries that were fetched within the staleness bound, and asks the authority about the rest.
- *   Older entries become usable again if the client catches up with the log without a gap.
+ * - `fresh`: the client has recently confirmed that it knows all revocations (its cache lease is
+ *   valid), and serves validations from its cache.
+ * - `jeopardy`: the cache lease has expired, so the client may have missed revocations. The client
+ *   uses only cached sessions that are younger than the staleness bound, and validates all others
+ *   with the authority. Older cached sessions become usable again once the client has received
+ *   every revocation event that it missed.
  * - `cold`: the client does not yet know its position in the revocation log, and caches nothing.
  */
 export type Freshness = "fresh" | "jeopardy" | "cold";

@@ -19,9 +19,9 @@ export interface RequestOptions {
    * The time limit of this call, including retries, from 1 to 3,600,000 ms. Defaults to the
    * client's `deadlineMs`.
    *
-   * For a revocation with `propagation: "everywhere"`, the default is longer by twice the staleness
-   * bound plus 5 s, or by the longest propagation time that the authority has reported, if that is
-   * greater.
+   * A revocation with `propagation: "everywhere"` has to wait for all caches, so the SDK adds extra
+   * time to the default. The extra time is `2 × staleness bound + 5 s`. If an earlier response
+   * reported a longer propagation time, the SDK adds that time instead.
    */
   readonly deadlineMs?: number;
   /** Cancels the call. A change that was already sent may still take effect. */
@@ -155,7 +155,8 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
   readonly remove?: readonly string[];
   /**
    * Makes the update a compare-and-set: it fails with `version-conflict` unless the session has
-   * this version. An explicit `undefined` skips the check and logs one warning per client.
+   * this version. If you pass `undefined` explicitly, the version is not checked, and the client
+   * logs a warning the first time.
    */
   readonly expectedVersion?: number | undefined;
   /**
@@ -180,8 +181,8 @@ export interface RotateOptions extends RequestOptions, AuthenticationFacts, Life
    */
   readonly bindSubject?: string;
   /**
-   * The policy of the new session. Defaults to the login policy that the anonymous session's policy
-   * names, or else to the anonymous session's own policy.
+   * The policy of the new session. By default, the new session keeps the anonymous session's
+   * policy, unless that policy names another one in `login_policy`.
    */
   readonly policy?: string;
   /** The device that the user logged in from. Defaults to the anonymous session's device. */
@@ -225,8 +226,8 @@ export type RevokeTarget =
 /** The options of `revokeSubject`. Pass at most one of `exceptSessionId` and `deviceId`. */
 export interface RevokeSubjectOptions extends RevocationOptions {
   /**
-   * A live session of the subject to exempt, usually the current one. An explicit `undefined`
-   * exempts no session and logs one warning per client.
+   * A live session of the subject to exempt, usually the current one. If you pass `undefined`
+   * explicitly, no session is exempt, and the client logs a warning the first time.
    */
   readonly exceptSessionId?: string | undefined;
   /** Revokes only the sessions of this device. An explicit `undefined` is an error. */

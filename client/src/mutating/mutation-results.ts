@@ -13,8 +13,8 @@ export interface CreatedSession {
   /** The ids of the sessions that were revoked to keep the subject within its session limit. */
   readonly evicted: readonly string[];
   /**
-   * The log revision at the creation. Pass it as `minRevision` to get a validation that is at least
-   * this recent.
+   * The newest revision of the revocation log when the session was created. Pass it as
+   * `minRevision` to get a validation result that is at least this recent.
    */
   readonly revision: Revision | undefined;
 }
@@ -32,8 +32,8 @@ export interface UpdatedSession {
   /** The session after the update. */
   readonly session: Session;
   /**
-   * The log revision of the change. Pass it as `minRevision` to get a validation that is at least
-   * this recent.
+   * The log revision of the change. Pass it as `minRevision` to get a validation result that
+   * includes this change.
    */
   readonly revision: Revision | undefined;
 }
@@ -58,8 +58,8 @@ export type Rotation =
        */
       readonly previousValidForMs: number;
       /**
-       * The log revision of the change. Pass it as `minRevision` to get a validation that is at
-       * least this recent.
+       * The log revision of the change. Pass it as `minRevision` to get a validation result that
+       * includes this change.
        */
       readonly revision: Revision | undefined;
     }
@@ -101,7 +101,8 @@ export type Recovery =
 
 /**
  * The result of `exchange`: the first token of an imported session, or the reason why none was
- * issued. The outcome `rotated` means that the old id has already been exchanged.
+ * issued. The outcome `rotated` means that the source store's session id has already been exchanged
+ * for a token.
  */
 export type Exchange =
   | ({
@@ -129,8 +130,8 @@ export interface Revocation {
    */
   readonly effectiveWithinMs: number;
   /**
-   * If the named session had been recovered: the id of the session that continued it, which this
-   * call revoked instead.
+   * Set if `recover` had already replaced the requested session with a new one. The call then
+   * revokes the new session, and this is its id.
    */
   readonly recoveredAs?: string | undefined;
 }

@@ -43,9 +43,9 @@ export interface SessionClientOptions {
    */
   readonly target: string;
   /**
-   * A separate address for the watch stream, such as authority instances reserved for streams.
-   * Syncs still go to `target`, so the staleness bound does not depend on this address. Defaults to
-   * `target`.
+   * A separate address for the watch stream, such as authority instances reserved for streams. The
+   * client still polls `target` for missed revocations (Sync requests), so the staleness bound
+   * holds even if this address fails. Defaults to `target`.
    */
   readonly watchTarget?: string;
   /**
@@ -60,15 +60,16 @@ export interface SessionClientOptions {
    *
    * To change the key without a restart, pass a synchronous function, which the SDK calls for each
    * request. If the function throws or returns no usable key, the request is sent without one. If
-   * the authority then rejects it, the `caller-unknown` error says that no key was sent.
+   * the authority rejects a request that had no key, the message of the `caller-unknown` error says
+   * so.
    */
   readonly serviceKey?: ServiceKey;
   /** The tenant that this client serves, 1 to 128 bytes. Pass either this or `tenantIds`. */
   readonly tenantId?: string;
   /**
    * The tenants of a client that serves several: a list of 1 to 64 ids, or `"*"` for all tenants
-   * that this service has access to. They share one watch stream, one Sync loop and one cache. Pass
-   * either this or `tenantId`.
+   * that this service has access to. All these tenants share one watch stream, one polling loop and
+   * one cache. Pass either this or `tenantId`.
    */
   readonly tenantIds?: Tenants;
   /** The name that operators see for this service, 1 to 128 bytes. */
@@ -77,15 +78,15 @@ export interface SessionClientOptions {
   readonly instanceId?: string;
   /**
    * The longest time for which this client's cache may accept a revoked session, from 100 to 60,000
-   * ms. It defaults to the authority's staleness bound and can only shorten it. The client sends a
-   * Sync every third of the bound, so a smaller value means more Syncs and less tolerance of a slow
-   * network.
+   * ms. It defaults to the authority's staleness bound and can only shorten it. The client polls
+   * the authority for missed revocations three times within this period, so a smaller value means
+   * more requests and less tolerance of a slow network.
    */
   readonly maxStalenessMs?: number;
   /**
    * The maximum number of cached sessions, from 0 (no caching) to 10,000,000. Each takes about 1 KB
-   * plus its attributes and device. The same limit applies separately to the records of revoked
-   * sessions. Defaults to 100,000.
+   * plus its attributes and device. The cache also remembers up to this many revoked sessions.
+   * Defaults to 100,000.
    */
   readonly cacheEntriesMax?: number;
   /**
@@ -95,14 +96,15 @@ export interface SessionClientOptions {
   readonly deadlineMs?: number;
   /**
    * How often the client reports activity on cached sessions and locally rejected tokens to the
-   * authority, from 100 to 60,000 ms. A session within two intervals of its idle deadline is
-   * validated by the authority instead of the cache. Defaults to 5,000.
+   * authority, from 100 to 60,000 ms. If a session would reach its idle timeout within
+   * `2 × touchFlushMs`, the SDK validates it with the authority instead of the cache. Defaults to
+   * 5,000.
    */
   readonly touchFlushMs?: number;
   /**
-   * How long a followed connection stays open while the client cannot confirm that its session is
-   * valid, from 1,000 to 86,400,000 ms. A session that is revoked during an outage can stay
-   * connected for that long. Defaults to 30,000.
+   * How long a connection that is watched with `follow` stays open while the client cannot confirm
+   * that its session is valid, from 1,000 to 86,400,000 ms. A session that is revoked during an
+   * outage can stay connected for that long. Defaults to 30,000.
    */
   readonly followUnprovenMaxMs?: number;
   /**

@@ -16,13 +16,16 @@ export interface ClientStatus extends Added<{
     /** The number of sessions that are being tracked. */
     readonly sessions: number;
     /**
-     * The number of sessions that were dropped without notification because too many were
-     * tracked.
+     * The number of sessions that the client stopped tracking because it reached its limit.
+     * `onEnded` listeners are not called for them.
      */
     readonly dropped: number;
   };
 }> {
-  /** `fresh` if all partitions are fresh, `cold` if all are cold, and `jeopardy` otherwise. */
+  /**
+   * The state of the whole cache. It is `fresh` or `cold` if all 16 partitions are in that state,
+   * and `jeopardy` otherwise.
+   */
   readonly state: Freshness;
   /** The current staleness bound, in milliseconds. */
   readonly maxStalenessMs: number;
@@ -31,11 +34,14 @@ export interface ClientStatus extends Added<{
   /** Whether the watch stream is open. */
   readonly isStreaming: boolean;
   /**
-   * The time since the last Sync response or stream message, in milliseconds, or `undefined` before
-   * the first. A small value does not prove that the cache is up to date; use `state` for that.
+   * The time since the client last received a response to a Sync request or a message on the watch
+   * stream, in milliseconds. It is `undefined` until the first one arrives. A small value does not
+   * prove that the cache is up to date; use `state` for that.
    */
   readonly silentForMs: number | undefined;
-  /** The last failure of a Sync or the watch stream, even if the client has since recovered. */
+  /**
+   * The last failure of a Sync request or the watch stream, even if the client has since recovered.
+   */
   readonly lastFailure?: LastFailure | undefined;
   /** The number of cached sessions. */
   readonly entries: number;
@@ -47,11 +53,13 @@ export interface ClientStatus extends Added<{
   readonly followers: number;
   /** The state of each of the 16 partitions of the revocation log. */
   readonly partitions: readonly PartitionStatus[];
-  /** Cache hits, misses, Syncs and other totals since the client was created. */
+  /** Cache hits, cache misses, Sync requests and other totals since the client was created. */
   readonly counters: StatusCounters;
 }
 
-/** The most recent failure of a Sync or the watch stream. */
+/**
+ * The most recent failure to get revocations from the authority, by Sync request or watch stream.
+ */
 export interface LastFailure extends Pick<NotedFailure, "call" | "cause"> {
   /** The time since the failure, in milliseconds. */
   readonly ageMs: number;
@@ -62,15 +70,18 @@ export interface PartitionStatus {
   /** The partition, from 0 to 15. */
   readonly partition: number;
   /**
-   * Whether the partition's lease is valid (`fresh`), has expired (`jeopardy`), or the client has
-   * no log position yet (`cold`).
+   * The state of the cache for this partition: `fresh` if its cache lease is valid, `jeopardy` if
+   * the lease has expired, and `cold` if the client does not yet know its position in the log.
    */
   readonly state: Freshness;
-  /** The client's position in the partition's log, or `undefined` while the partition is cold. */
+  /**
+   * The client's position in the partition's log, or `undefined` until the client has learned that
+   * position from the authority.
+   */
   readonly applied: Revision | undefined;
   /**
-   * The age of the partition's lease, in milliseconds. It is `undefined` without a lease, and
-   * `Infinity` if the wall clock has jumped back since the lease began.
+   * The age of the client's cache lease for this partition, in milliseconds. It is `undefined` if
+   * the client has no lease, and `Infinity` if the system clock was set back after the lease began.
    */
   readonly leaseAgeMs: number | undefined;
 }
@@ -82,17 +93,17 @@ export interface StatusCounters
   extends
     Readonly<Omit<ValidationCounters, RefusalCounter>>,
     Added<Readonly<Pick<ValidationCounters, RefusalCounter>>> {
-  /** The number of Syncs sent, including those that failed. */
+  /** The number of Sync requests (polls for missed revocations) sent, including failed ones. */
   readonly syncs: number;
-  /** The number of Syncs that failed. */
+  /** The number of Sync requests that failed. */
   readonly syncFailures: number;
   /** The number of watch streams that were opened. */
   readonly streamsOpened: number;
   /** The number of watch streams that ended or failed to open. */
   readonly streamsEnded: number;
   /**
-   * The number of partition resets, by cause. After a reset, the client revalidates the partition's
-   * cached sessions.
+   * How often the client could not continue reading a partition's revocation log (a reset), by
+   * cause. After a reset, the client validates that partition's cached sessions again.
    */
   readonly resets: Readonly<Record<string, number>>;
   /**
@@ -101,8 +112,9 @@ export interface StatusCounters
    */
   readonly lateAccepts: number;
   /**
-   * The longest time from a revocation to such a late cache hit, in milliseconds. It compares the
-   * wall clocks of the session store and this machine, so it includes their skew.
+   * The longest time from a revocation to a cache hit that still accepted the revoked session, in
+   * milliseconds. It compares the wall clocks of the session store and this machine, so it includes
+   * their skew.
    */
   readonly lateAcceptAgeMaxMs: number;
 }

@@ -33,7 +33,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{answer}",
     label: "answer",
     meaning:
-      "Validations by result. The cache served `hit` and `denied` (a revoked session). A `miss` needed the authority; `unavailable` and `stale` count the misses that got no usable response",
+      "Validations by result. `hit` means that the cache accepted the session, and `denied` that the cache rejected it as revoked. `miss` means that the SDK had to call the authority. A miss that got no usable response is also counted as `unavailable` or `stale`",
     read: ({ counters }) => [
       [counters.hits, "hit"],
       [counters.misses, "miss"],
@@ -48,7 +48,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{client}",
     label: "state",
     meaning:
-      "SDK clients by cache state: `fresh` (lease valid), `jeopardy` (lease expired) or `cold` (not yet synchronized)",
+      "SDK clients by cache state: `fresh` (cache lease valid), `jeopardy` (lease expired, so revocations may have been missed) or `cold` (not yet synchronized with the authority)",
     read: ({ state }) =>
       (["fresh", "jeopardy", "cold"] as const).map((each) => [each === state ? 1 : 0, each]),
   },
@@ -57,7 +57,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "gauge",
     unit: "s",
     meaning:
-      "Age of the oldest cache lease, or infinity if a partition has no lease. A lease older than the staleness bound has expired",
+      "Age of the client's oldest cache lease (its permission to use the cache for one partition), or infinity if a partition has none. A lease expires when its age exceeds the staleness bound",
     combine: "max",
     read: ({ partitions }) => [
       [Math.max(...partitions.map(({ leaseAgeMs = Infinity }) => leaseAgeMs)) / 1000],
@@ -68,7 +68,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "gauge",
     unit: "s",
     meaning:
-      "Time since the last Sync response or watch stream message, or infinity before the first one",
+      "Time since the client last received a response to a Sync request or a message on the watch stream; infinity until the first one arrives",
     combine: "max",
     read: ({ silentForMs = Infinity }) => [[silentForMs / 1000]],
   },
@@ -85,7 +85,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     name: "coatcheck_client_fresh_partitions",
     kind: "gauge",
     unit: "{partition}",
-    meaning: "Partitions with a valid cache lease, out of 16 per client",
+    meaning: "Partitions for which the client may currently use its cache, out of 16 per client",
     read: ({ partitions }) => [[partitions.filter(({ state }) => state === "fresh").length]],
   },
   {
@@ -139,7 +139,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{answer}",
     label: "reason",
     meaning:
-      "Validation responses that were discarded because they arrived too late (`too-old`), predate events that the client had applied (`behind`), or were malformed (`unusable`)",
+      "Validation responses that were discarded because they arrived too late (`too-old`), were older than revocation events that the client had already processed (`behind`), or were malformed (`unusable`)",
     read: ({ counters }) => each(counters.discarded),
   },
   {
@@ -148,7 +148,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{partition}",
     label: "cause",
     meaning:
-      "Times that the client could not continue a partition's revocation log and had to revalidate its cached sessions, by cause. `first` is the initial synchronization",
+      "Times that the client could not continue reading a partition's revocation log and had to revalidate its cached sessions, by cause. `first` is the initial synchronization",
     read: ({ counters }) => each(counters.resets),
   },
   {
@@ -193,7 +193,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{refusal}",
     label: "result",
     meaning:
-      "Validations that the SDK rejected locally, by whether they were `reported` to the authority or `dropped` because the report failed",
+      "Validations that the SDK rejected without calling the authority, by whether they were `reported` to the authority or `dropped` because the report failed",
     read: ({ counters }) => [
       [counters.refusalsReported, "reported"],
       [counters.refusalsDropped, "dropped"],

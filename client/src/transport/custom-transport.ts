@@ -22,23 +22,25 @@ type NewerMethod = (typeof NEWER_METHODS)[number];
  * {@link SessionAuthorityError}.
  *
  * Implement all of `reportRefusals`, `history`, `recover`, `exchange`, `revokeImported` and
- * `revokeTenant`. A transport written for the first release has none of these six methods. It still
- * works, with these restrictions:
+ * `revokeTenant`. A transport that has none of these six methods is treated as written for the
+ * first release. Such a transport still works, with these restrictions:
  *
- * - Calls that need a newer feature fail with `not-implemented` and are not sent. That covers the
- *   newer methods, the owner conditions `subject` and `anonymous`, `keys`, `prefix`, the lifetime
- *   options, and `policy` or `device` in `rotate`. A web adapter's login from an anonymous session
- *   is such a call.
+ * - Calls that need a newer feature fail with `not-implemented` and are not sent. The newer
+ *   features are the six methods, the options `subject` and `anonymous` as owner checks, the
+ *   options `keys` and `prefix`, the lifetime options, and `policy` or `device` in `rotate`. As a
+ *   result, a web adapter cannot log an anonymous session in.
  * - `validateAnyTenant` returns `unavailable` on a client with several tenants.
- * - Locally rejected tokens are not reported, and `onEnded` reports revocations but not expiry.
- * - Before `update` or `revoke` by id, the SDK calls `get` to check the session's tenant. If `get`
- *   is only a stub, the change is sent unchecked. Calls by token are not checked for the tenant.
+ * - Tokens that the cache rejects are not reported to the authority, and `onEnded` listeners are
+ *   called for revoked sessions but not for expired ones.
+ * - Before `update` or `revoke` by id, the SDK calls `get` to check the session's tenant. If the
+ *   transport's `get` is only a stub, the SDK sends the change without that check. The SDK does not
+ *   check the tenant of a call that identifies its session by token.
  */
 export interface CustomTransport
   extends Omit<Transport, NewerMethod | "get">, Added<Pick<Transport, NewerMethod>> {
   /**
-   * Reads a session. `call` is `{ sessionId, tenantId, subject, keys, prefix }`, or only the session
-   * id if the transport has none of the six newer methods.
+   * Reads a session. `call` is `{ sessionId, tenantId, subject, keys, prefix }`, except that a
+   * transport written for the first release receives only the session id.
    */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- only `any` compiles with both the current and the older signature
   get(call: any, options: CallOptions): Promise<Session>;

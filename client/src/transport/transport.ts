@@ -317,7 +317,7 @@ export interface WatchStream {
  * instance if there is one.
  */
 export interface Transport {
-  /** Validates one token or one followed session. */
+  /** Validates one token, or checks one session by id on behalf of `follow`. */
   validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply>;
   /**
    * Validates up to 256 tokens in one call, without retries. If a transport lacks this method, the
@@ -355,8 +355,8 @@ export interface Transport {
   /** Revokes a tenant's sessions, or counts them in a dry run. */
   revokeTenant(call: RevokeTenantCall, options: CallOptions): Promise<RevokeTenantReply>;
   /**
-   * Sends one Sync without retries. The SDK retries by itself, because a lease counts from the time
-   * at which the successful request was sent.
+   * Sends one Sync request. The transport must not retry it, because the SDK measures its cache
+   * lease from the moment at which the successful request was sent.
    */
   sync(call: SyncCall, options: CallOptions): Promise<SyncReply>;
   /** Opens the watch stream, and passes its messages and its end to `listener`. */

@@ -4,9 +4,9 @@ import type { Revision } from "../base/revision.js";
  * The device data of the request that presented the token. It is compared with the session's device
  * according to the session's policy.
  *
- * These values come from the request, so they never cause an error. A value that is not a string,
- * such as `null` or the array from a repeated parameter, counts as absent, and an absent value
- * never matches.
+ * The SDK never throws for an invalid value here, because these values come from untrusted
+ * requests. A value that is not a string, such as `null` or the array from a repeated parameter,
+ * counts as absent, and an absent value never matches the session's device.
  */
 export interface PresentedBinding {
   /** The request's IP address. A value longer than 64 bytes counts as absent. */
@@ -41,8 +41,8 @@ export interface Requirements {
 
 /**
  * Additional checks on the session, which the SDK evaluates on every validation, including cache
- * hits. Omit a check that you do not need: an explicit `undefined` for a single requirement or for
- * `audienceClientIds` is an error, because it would silently check nothing.
+ * hits. Omit the key of a check that you do not need. Setting a requirement or `audienceClientIds`
+ * to `undefined` is an error, because a missing value would otherwise turn the check off unnoticed.
  */
 export interface Conditions {
   /**
@@ -69,8 +69,8 @@ export interface ValidateOptions extends Conditions {
    */
   readonly touch?: boolean;
   /**
-   * A revision that another call returned for this session. The result is at least that recent,
-   * which lets one service read another's write.
+   * A revision that another call returned for this session. The result then includes all changes up
+   * to that revision, so a service can see an update that another service has just made.
    */
   readonly minRevision?: Revision;
   /**

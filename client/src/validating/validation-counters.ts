@@ -24,7 +24,10 @@ export interface ValidationCounters {
    * The number of activity records that were lost because the queue was full or the client closed.
    */
   touchesDropped: number;
-  /** The number of locally rejected validations that were reported to the authority. */
+  /**
+   * The number of validations that the SDK rejected without calling the authority, and later
+   * reported to the authority.
+   */
   refusalsReported: number;
   /**
    * The number of locally rejected validations that were never reported, because the authority does

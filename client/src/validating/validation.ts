@@ -44,9 +44,9 @@ export type Validation =
 /** The result of validating a valid token. */
 export interface ValidResult extends Added<{
   /**
-   * How long you may rely on this result, in milliseconds from when you called `validate`. It ends
-   * with the lease, or when the token expires if that is sooner. It is 0 if the result must not be
-   * cached. A fake result in a test may omit it.
+   * How long you may rely on this result, in milliseconds from when you called `validate`. This
+   * period ends when the client's cache lease or the token expires, whichever is sooner. It is 0 if
+   * the result must not be cached. The property is optional only so that test fakes can omit it.
    */
   readonly holdsForMs: number;
 }> {
@@ -59,10 +59,13 @@ export interface ValidResult extends Added<{
   /** An upper bound on the time since the authority confirmed this result, in milliseconds. */
   readonly ageMs: number;
   /**
-   * Whether the token has been rotated and is only valid for its grace period. A periodic `rotate`
-   * with it returns the current token.
+   * Whether the token has been rotated and is only valid for its grace period. Calling `rotate`
+   * with such a token and the trigger `periodic` returns the session's current token.
    */
   readonly superseded: boolean;
-  /** The binding fields that differ from the session's and whose policy mode is `warn`. */
+  /**
+   * The device fields that differ between the request and the session, and that the policy sets to
+   * `warn`.
+   */
   readonly bindingWarnings: readonly BindingField[];
 }

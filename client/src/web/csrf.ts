@@ -31,8 +31,8 @@ export function isCrossOrigin(
 export const csrfSecrets: Kind<readonly string[]> = listOf(bytes(32, 1_024), 1, 4);
 
 /**
- * Issues and verifies CSRF tokens that are bound to a session id. They survive token rotations, but
- * not a login, which changes the session id.
+ * Issues and verifies CSRF tokens that are bound to a session id. A CSRF token stays valid when the
+ * session token is rotated. It becomes invalid at a login, because a login changes the session id.
  */
 export class CsrfTokens {
   readonly #secrets: readonly string[];

@@ -52,13 +52,14 @@ export interface GateOptions<Native> {
   readonly binding?: (request: Native) => PresentedBinding;
   /**
    * What to do with a request whose token cannot be checked. `"refuse"`, the default, responds with
-   * 503 on every route. `"continue"` does so only on routes that require a session; other routes
-   * run without a session and can read the reason from `validation`.
+   * 503 on every route. `"continue"` responds with 503 only on routes that require a session. Other
+   * routes then run without a session, and can read the reason from `validation`.
    */
   readonly whenUnavailable?: "refuse" | "continue";
   /**
-   * Receives failures that no handler sees, such as a failed periodic rotation. By default, they
-   * are not logged, although a missing `issuer` role always emits a process warning.
+   * Receives failures that no handler sees, such as a failed periodic rotation. By default, these
+   * failures are not logged. If the service lacks the `issuer` role, the adapter always emits a
+   * Node process warning.
    */
   readonly logger?: Logger;
   /** Replaces the system clock, for tests. */
@@ -95,7 +96,7 @@ export interface RotationOptions<Native> {
    */
   readonly everyMs: number;
   /**
-   * Selects the requests that may rotate the token. Exclude those whose response can take longer
+   * Selects the requests that may rotate the token. Exclude requests whose response can take longer
    * than the policy's `rotation_grace`. Defaults to GET requests.
    */
   readonly when?: (request: Native) => boolean;

@@ -57,19 +57,20 @@ export interface RequestSession {
    */
   readonly validation: Validation;
   /**
-   * Validates the token again, and returns the session if it meets the rule. Without a rule, it
-   * requires a logged-in user. Otherwise it rejects with a {@link SessionRefusal}.
+   * Validates the token again and returns the session. Rejects with a {@link SessionRefusal} if the
+   * session does not meet the rule. Without a rule, it requires a logged-in user.
    */
   require(rule?: Rule): Promise<Session>;
   /**
-   * Returns the request's session, and creates an anonymous one if it has none. The adapter never
-   * creates a session by itself. Requires the `issuer` role.
+   * Returns the request's session, and creates an anonymous one if it has none. The adapter creates
+   * a session only when a handler asks for one. Requires the `issuer` role.
    */
   ensure(options?: StartOptions): Promise<Session>;
   /**
-   * Starts a session for an authenticated user and sets the cookie. An anonymous session with the
-   * adapter's `clientId` passes its attributes on to the new session. Any other valid session is
-   * revoked first. Requires the `issuer` and `revoker` roles.
+   * Starts a session for an authenticated user and sets the cookie. If the request has an anonymous
+   * session with the adapter's `clientId`, the new session inherits its attributes. If the request
+   * has any other valid session, that session is revoked first. Requires the `issuer` and `revoker`
+   * roles.
    */
   login(options: LoginOptions): Promise<Issued>;
   /**
@@ -83,8 +84,9 @@ export interface RequestSession {
    */
   rotate(options: RenewOptions): Promise<Issued>;
   /**
-   * Changes the session's attributes and returns the updated session. Here `invalidateCaches`
-   * defaults to `true`, so other processes see the change. Requires the `issuer` role.
+   * Changes the session's attributes and returns the updated session. In this method,
+   * `invalidateCaches` defaults to `true`, so that other processes see the change. Requires the
+   * `issuer` role.
    */
   update(options: UpdateOptions): Promise<Session>;
   /**

@@ -25,8 +25,8 @@ export interface Revision {
   /** The partition, from 0 to 15. Every session id begins with its partition as two hex digits. */
   partition: number;
   /**
-   * Identifies an unbroken timeline of the log. It increases whenever Redis may have lost
-   * acknowledged writes, such as after a restart, failover or restore.
+   * The log generation, a number that identifies one unbroken timeline of the log. It increases
+   * whenever Redis may have lost acknowledged writes, such as after a restart, failover or restore.
    */
   generation: bigint;
   /** The event's number within the generation. 0 is the position before the first event. */
@@ -35,8 +35,8 @@ export interface Revision {
 export const Revision = coatcheck_v1_revision.Revision as MessageFns<Revision>;
 
 /**
- * A gapless section of one partition's log. The enclosing message contains every event in the
- * range, except those of tenants that the client is not watching.
+ * A gapless section of one partition's log. The message that carries a range also carries every
+ * event in that range, except those of tenants that the client is not watching.
  */
 export interface Range {
   /** The range starts immediately after this revision. */
@@ -175,7 +175,10 @@ export interface Session {
   createdAt: Timestamp | undefined;
   /** When the user last authenticated. Unset if the login service did not report it. */
   authenticatedAt: Timestamp | undefined;
-  /** The last recorded activity. It can lag by up to the policy's touch interval. */
+  /**
+   * The last recorded activity. It can be earlier than the latest request by up to the policy's
+   * `touch_interval`.
+   */
   lastSeenAt: Timestamp | undefined;
   /** When the session expires without further activity. Unset if it has no idle timeout. */
   idleExpiresAt: Timestamp | undefined;
@@ -212,7 +215,10 @@ export const Session = coatcheck_v1_session.Session as MessageFns<Session>;
 
 export { Session_AttributesEntry } from "./coatcheck/v1/session.js";
 
-/** The user's device, as reported by the login service. Nothing is derived from the gRPC connection. */
+/**
+ * The user's device, as reported by the login service. The authority does not fill in any of these
+ * fields from the gRPC connection.
+ */
 export interface Device {
   /** A stable device identifier, at most 128 bytes. */
   id: string;
@@ -234,8 +240,8 @@ export interface BindingPolicy extends Added<{
 }> {
   /**
    * How to treat a different IP address. Addresses are parsed first: `::ffff:203.0.113.7` equals
-   * 203.0.113.7, and letter case and zone are ignored. An unparsable value is compared as a string
-   * and never equals a valid address.
+   * 203.0.113.7, and letter case and the IPv6 zone id are ignored. An unparsable value is compared
+   * as a string and never equals a valid address.
    */
   ipAddress: coatcheck_v1_session.BindingMode;
   /** How to treat a different user agent. */
@@ -517,8 +523,9 @@ export interface CreateSessionResponse {
   /** A single-use secret for RecoverSession. Empty unless the policy allows recovery. */
   recoveryToken: string;
   /**
-   * The ids of sessions revoked to enforce the session limit. If the subject was already far above
-   * the limit, the excess is revoked first and reported only in the revocation log.
+   * The ids of sessions revoked to enforce the session limit. If the subject already had far more
+   * sessions than the limit allows, the authority first revokes the excess in separate steps. Those
+   * sessions appear in the revocation log, but not in this list.
    */
   evicted: string[];
   /** The newest revision of the partition's log when the session was created. */
@@ -588,19 +595,20 @@ export interface ValidateSessionRequest {
   /** The authentication requirements that the session must meet. */
   requirements: Requirements | undefined;
   /**
-   * Requires a result at least as recent as this revision. Otherwise the call fails with
-   * UNAVAILABLE and the reason BEHIND.
+   * Requires a result that reflects all changes up to this log revision. If the authority cannot
+   * provide one, the call fails with UNAVAILABLE and the reason BEHIND.
    */
   minRevision: Revision | undefined;
   /**
-   * Checks a session by id instead of by token, and requires TOUCH_MODE_PEEK. The outcome is
-   * ROTATED if the session is active but its token family has changed or is unknown. Other outcomes
-   * are as for a token.
+   * Checks a session by id instead of by token, and requires TOUCH_MODE_PEEK. For an active
+   * session, the outcome is ROTATED if the request's `token_family` is out of date (after a
+   * non-periodic rotation) or the session has no `token_family`. The other outcomes mean the same
+   * as when a token is validated.
    */
   followed?: FollowedSession | undefined;
   /**
-   * Replaces `tenant_id` if the caller does not know the tenant, at the cost of one extra store
-   * read. It is not allowed with `followed` or in a batch.
+   * Set this instead of `tenant_id` if you do not know the token's tenant. It costs one extra read
+   * from the store. It is not allowed with `followed` or in a batch.
    */
   anyTenant?: AnyTenant | undefined;
 }
@@ -611,18 +619,18 @@ export interface ValidateSessionResponse {
   /** Whether the token is valid and, if not, why. */
   outcome: coatcheck_v1_session.ValidationOutcome;
   /**
-   * The session, if the outcome is VALID. It is never set for a `followed` request, because an id
-   * alone must not reveal the session's owner.
+   * The session, if the outcome is VALID. It is never set if the request checks a session by id
+   * (`followed`), because an id alone must not reveal the session's owner.
    */
   session: Session | undefined;
   /**
-   * The log revision at which this result was computed. Do not cache the result if you have applied
-   * a later event that affects the session.
+   * The log revision at which this result was computed. Do not cache the result if your client has
+   * already processed an event for this session with a later revision.
    */
   asOf: Revision | undefined;
   /**
-   * The log revision at which the session was issued. An event with a higher `cutoff` revokes the
-   * session if it targets it.
+   * The log revision at which the session was issued. A bulk revocation event that targets this
+   * session revokes it only if the event's `cutoff` revision is higher than this revision.
    */
   issued: Revision | undefined;
   /**
@@ -631,8 +639,8 @@ export interface ValidateSessionResponse {
    */
   validFor: Duration | undefined;
   /**
-   * True if the token was replaced but is still in its grace period. A PERIODIC rotation with it
-   * returns the current token.
+   * True if the token was replaced but is still in its grace period. A PERIODIC RotateSession call
+   * with such a token returns the session's current token.
    */
   superseded: boolean;
   /** The time since the user authenticated. Unset if unknown. */
@@ -640,23 +648,27 @@ export interface ValidateSessionResponse {
   /** True if the client may cache this result. */
   cacheable: boolean;
   /**
-   * The staleness bound: how long this result may be used without a newer SyncRevocations, counted
-   * from when the request was sent.
+   * The staleness bound: how long the client may use this result, counted from when it sent the
+   * request, unless a later SyncRevocations call extends that time.
    */
   maxStaleness: Duration | undefined;
   /** When and why the session ended, if it has. */
   ended: SessionEnd | undefined;
-  /** The fields of `binding` that differ from the session's device and are in WARN mode. */
+  /**
+   * The device fields that differ between the request and the session, and that the policy sets to
+   * WARN.
+   */
   bindingWarnings: string[];
   /**
-   * The value to send in `FollowedSession`: the revision of the session's last non-periodic
-   * rotation, or else of its creation. Set only if the outcome is VALID, and unset if an older
-   * server version issued the session or token.
+   * The value to send in `FollowedSession` to check this session later without its token. It is the
+   * log revision of the session's last non-periodic token rotation, or of its creation if there was
+   * none. Set only if the outcome is VALID, and unset if an older server version issued the session
+   * or token.
    */
   tokenFamily?: Revision | undefined;
   /**
-   * How much longer the session can be recovered. Set only for a `followed` request with the
-   * outcome EXPIRED_IDLE, if recovery is possible.
+   * How much longer the session can be recovered. Set only if the request checks a session by id
+   * (`followed`), the outcome is EXPIRED_IDLE, and recovery is possible.
    */
   recoverableFor?: Duration | undefined;
 }
@@ -723,16 +735,19 @@ export const TouchSessionsResponse = coatcheck_v1_session_service.TouchSessionsR
 export interface ReportRefusalsRequest {
   /** Required. The tenant of all the reported sessions. */
   tenantId: string;
-  /** The binding mismatches, for at most 64 distinct sessions. */
+  /** The rejections caused by a device mismatch, for at most 64 distinct sessions. */
   items: ReportRefusalsRequest_Item[];
-  /** The number of further binding mismatches that did not fit in `items`. */
+  /** The number of further device mismatches that did not fit in `items`. */
   omitted: number;
   /** The totals of all other rejections, by outcome. */
   counts: ReportRefusalsRequest_OutcomeCount[];
 }
 export const ReportRefusalsRequest = coatcheck_v1_session_service.ReportRefusalsRequest as MessageFns<ReportRefusalsRequest>;
 
-/** The binding mismatches of one session. They are written to the audit trail. */
+/**
+ * The rejections of one session because a request came from a different device (binding
+ * mismatches). These rejections are written to the audit trail.
+ */
 export interface ReportRefusalsRequest_Item {
   /** The session whose token was rejected. */
   sessionId: string;
@@ -743,7 +758,10 @@ export interface ReportRefusalsRequest_Item {
   outcome: coatcheck_v1_session.ValidationOutcome;
   /** The number of rejections, from 1 to 1,000,000. */
   count: number;
-  /** The enforced fields that differed: any of `ip_address`, `user_agent` and `device_id`. */
+  /**
+   * The device fields that differed and that the policy enforces: any of `ip_address`,
+   * `user_agent` and `device_id`.
+   */
   bindingFields: string[];
 }
 export const ReportRefusalsRequest_Item = coatcheck_v1_session_service.ReportRefusalsRequest_Item as MessageFns<ReportRefusalsRequest_Item>;
@@ -805,8 +823,8 @@ export interface SessionUsage {
   /** The time from the session's creation until its end, or until now if it is active. */
   age: Duration | undefined;
   /**
-   * How many times activity was recorded. This is a lower bound on requests, because activity is
-   * recorded at most once per touch interval of the policy.
+   * How many times activity was recorded. The session may have served more requests than this,
+   * because activity is recorded at most once per `touch_interval` of the policy.
    */
   recordedUses: bigint;
 }
@@ -862,8 +880,9 @@ export interface UpdateSessionRequest extends Added<{
   /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
   /**
-   * Replaces `session_id` so that an older authority rejects the call instead of ignoring the
-   * `tenant_id` and `subject` checks. Requires `tenant_id`.
+   * An alternative to `session_id` that guarantees that `tenant_id` and `subject` are checked. An
+   * older authority without those checks does not know this field, so it rejects the call. Requires
+   * `tenant_id`.
    */
   ownedSessionId: string;
 }> {
@@ -891,7 +910,10 @@ export { UpdateSessionRequest_SetEntry } from "./coatcheck/v1/session_service.js
 
 /** The updated session. */
 export interface UpdateSessionResponse {
-  /** The session after the update. An update that changes no attribute leaves it as it was. */
+  /**
+   * The session after the update. If the update changes no attribute, the session is returned
+   * unchanged.
+   */
   session: Session | undefined;
   /** The revision of the CHANGED event, or the log's newest revision if no event was written. */
   revision: Revision | undefined;
@@ -906,8 +928,8 @@ export interface RotateSessionRequest extends Added<{
   /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
   /**
-   * The policy of the session that `bind_subject` creates. It defaults to the `login_policy` of the
-   * anonymous session's policy, or else to that policy itself.
+   * The policy of the session that `bind_subject` creates. By default, the new session keeps the
+   * anonymous session's policy, unless that policy names another one in `login_policy`.
    */
   policy: string;
 }> {
@@ -952,7 +974,7 @@ export interface RotateSessionResponse {
   previousValidFor: Duration | undefined;
   /**
    * The revision of the CHANGED event, or of the REVOKED event if token reuse was detected. With
-   * `bind_subject`, it is the revision of the new session.
+   * `bind_subject`, it is the log revision at which the new session was created.
    */
   revision: Revision | undefined;
   /** The revision of the REVOKED event for the anonymous session that `bind_subject` replaced. */
@@ -974,8 +996,9 @@ export interface RevokeSessionRequest extends Added<{
     /** The session's current token, or one that a recent rotation replaced. */
     | { $case: "token"; value: string }
     /**
-     * Replaces `session_id` so that an older authority rejects the call instead of ignoring the
-     * `tenant_id` and `subject` checks. Requires `tenant_id`.
+     * An alternative to `session_id` that guarantees that `tenant_id` and `subject` are checked. An
+     * older authority without those checks does not know this field, so it rejects the call.
+     * Requires `tenant_id`.
      */
     | { $case: "ownedSessionId"; value: string }
     | undefined;
@@ -987,7 +1010,7 @@ export interface RevokeSessionRequest extends Added<{
   reasonAdmin: string;
   /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
@@ -1002,25 +1025,28 @@ export const RevokeSessionRequest = coatcheck_v1_session_service.RevokeSessionRe
 /** The result of the revocation. */
 export interface RevokeSessionResponse extends Added<{
   /**
-   * If the requested session had been recovered, the id of its successor, which was revoked
-   * instead, at `revision`.
+   * Set if RecoverSession had already replaced the requested session with a new one. The call then
+   * revokes the new session, and this field and `revision` refer to it.
    */
   recoveredSessionId: string;
 }> {
   /**
-   * True if the session exists and passed the ownership checks. An unknown token is not found and
-   * revokes nothing.
+   * True if the session exists and passed the ownership checks. For an unknown token, this field is
+   * false and nothing is revoked.
    */
   found: boolean;
-  /** True if the session had already been revoked, at `revision`. */
+  /**
+   * True if the session had already been revoked. `revision` then refers to that earlier
+   * revocation.
+   */
   alreadyRevoked: boolean;
   /**
-   * The revision of the REVOKED event. If the store has no record of the session, it is that of a
-   * CHANGED event, which makes caches drop any remaining copy. Such calls are rate-limited
-   * (RATE_LIMITED).
+   * The revision of the REVOKED event. If the store has no record of the session, the authority
+   * writes a CHANGED event instead, so that caches drop any remaining copy, and returns that
+   * event's revision. Calls for unknown sessions are rate-limited (RATE_LIMITED).
    */
   revision: Revision | undefined;
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved: coatcheck_v1_session_service.Propagation;
   /** How long a cache may still accept the session. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
@@ -1048,7 +1074,7 @@ export interface RevokeSubjectSessionsRequest {
   reasonAdmin: string;
   /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
@@ -1061,7 +1087,7 @@ export interface RevokeSubjectSessionsResponse {
   revokedCountEstimate: bigint;
   /** The revision of the last event that the call wrote. */
   revision: Revision | undefined;
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved: coatcheck_v1_session_service.Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
@@ -1089,7 +1115,7 @@ export interface RevokeTenantSessionsRequest {
   reasonAdmin: string;
   /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
@@ -1099,8 +1125,8 @@ export const RevokeTenantSessionsRequest = coatcheck_v1_session_service.RevokeTe
 /** The result of the revocation, returned only if every partition confirmed it. */
 export interface RevokeTenantSessionsResponse extends Added<{
   /**
-   * True if a dry run extrapolated `matched_estimate` from a sample. An estimate of 0 then means
-   * few or none.
+   * True if a dry run extrapolated `matched_estimate` from a sample. A sampled estimate of 0 does
+   * not prove that no session matches.
    */
   sampled: boolean;
 }> {
@@ -1108,7 +1134,7 @@ export interface RevokeTenantSessionsResponse extends Added<{
   matchedEstimate: bigint;
   /** The revision of the REVOKED event in each partition. */
   revisions: Revision[];
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved: coatcheck_v1_session_service.Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
@@ -1146,14 +1172,14 @@ export interface RecoverSessionResponse extends Added<{
 }> {
   /**
    * VALID if the session was recovered, or else why not. Reusing a recovery token within 30 s
-   * returns ROTATED. Later reuse suggests theft: it returns REVOKED and revokes the recovered
-   * session with TOKEN_REUSE.
+   * returns ROTATED. Reusing it after more than 30 s suggests theft, so the authority revokes the
+   * recovered session with the reason TOKEN_REUSE and returns REVOKED.
    */
   outcome: coatcheck_v1_session.ValidationOutcome;
   /**
-   * The new session, if the outcome is VALID. The user has not authenticated again, so it inherits
-   * `created_at`, `authenticated_at` and `absolute_expires_at` along with the attributes.
-   * `replaces_session_id` identifies the old session.
+   * The new session, if the outcome is VALID. Because the user has not authenticated again, the new
+   * session inherits `created_at`, `authenticated_at` and `absolute_expires_at` along with the
+   * attributes. `replaces_session_id` identifies the old session.
    */
   session: Session | undefined;
   /** The new bearer token, if the outcome is VALID. */
@@ -1200,13 +1226,16 @@ export const ImportSessionsRequest = coatcheck_v1_session_service.ImportSessions
 export interface ImportResult {
   /** What happened to the session. UNSPECIFIED if `error` is set. */
   outcome: coatcheck_v1_session_service.ImportOutcome;
-  /** The Coatcheck session id. Set for IMPORTED and PRESENT, and sometimes for ENDED. */
+  /**
+   * The Coatcheck session id. It is always set if the outcome is IMPORTED or PRESENT, and can be
+   * set if the outcome is ENDED.
+   */
   sessionId: string;
   /** The error, if this item failed. Retrying the item is always safe. */
   error: Status | undefined;
   /**
-   * For IMPORTED and MISSING, true if the policy would expire the idle session sooner than the
-   * source store.
+   * True if, without further activity, the session expires sooner under the Coatcheck policy than
+   * it would have in the source store. Set only for the outcomes IMPORTED and MISSING.
    */
   shortened: boolean;
 }
@@ -1234,8 +1263,9 @@ export const ExchangeSessionRequest = coatcheck_v1_session_service.ExchangeSessi
 export interface ExchangeSessionResponse {
   /**
    * The rotation result, which contains the token. All exchanges within the policy's rotation grace
-   * period return the same token. For 30 s after that the outcome is ROTATED. A later exchange
-   * suggests theft and revokes the session with TOKEN_REUSE.
+   * period return the same token. In the 30 s after the grace period, an exchange returns the
+   * outcome ROTATED. An exchange after that suggests theft, so the authority revokes the session
+   * with the reason TOKEN_REUSE.
    */
   rotation: RotateSessionResponse | undefined;
   /** The Coatcheck id of the imported session. Empty if none was imported. */
@@ -1319,10 +1349,10 @@ export interface SessionServiceServer extends grpc.UntypedServiceImplementation,
  * including its token. An empty id disables this.
  *
  * When a request identifies a session by id or token, `tenant_id` and `subject` are ownership
- * checks. If either does not match, the session is treated as nonexistent, even on a retry. Session
- * ids are not secret, and without these checks a call can reach any session in the caller's
- * tenants, so send both whenever you can. `subject` requires `tenant_id`, and an explicitly empty
- * `subject` matches only anonymous sessions.
+ * checks. If either field does not match the session, the session is treated as nonexistent, even
+ * on a retry. Send both fields whenever you can. Session ids are not secret, and without these
+ * checks a call can reach any session in the caller's tenants. `subject` requires `tenant_id`, and
+ * an explicitly empty `subject` matches only anonymous sessions.
  *
  * In every request, a tenant id is at most 128 bytes and a subject at most 256 bytes.
  */
@@ -1382,8 +1412,8 @@ export interface SessionServiceClient extends grpc.Client {
   revokeTenantSessions(request: RevokeTenantSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeTenantSessions(request: RevokeTenantSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Continues an idle-expired session as a new session. It works once, within the policy's recovery
-   * window.
+   * Continues an idle-expired session as a new session. A session can be recovered only once, and
+   * only within its policy's recovery window.
    */
   recoverSession(request: RecoverSessionRequest, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
   recoverSession(request: RecoverSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
@@ -1396,15 +1426,17 @@ export interface SessionServiceClient extends grpc.Client {
   importSessions(request: ImportSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   importSessions(request: ImportSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Exchanges a session's id from the source store for its first Coatcheck token. This is a
-   * PERIODIC rotation in which that id acts as the presented token.
+   * Returns the first Coatcheck token of an imported session, in exchange for the id that the
+   * session had in the source store. The call behaves like a PERIODIC token rotation, with the
+   * source store's id in place of the old token.
    */
   exchangeSession(request: ExchangeSessionRequest, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   exchangeSession(request: ExchangeSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   exchangeSession(request: ExchangeSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   /**
-   * Forwards a logout from the source store. It revokes the session imported under that id, whether
-   * or not it was exchanged. If none was imported yet, it blocks the import for one hour.
+   * Applies a logout that happened in the source store during a migration. It revokes the imported
+   * session with the given source id, even if that session has no Coatcheck token yet. If the
+   * session has not been imported yet, the call prevents its import for one hour.
    */
   revokeImportedSession(request: RevokeImportedSessionRequest, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
   revokeImportedSession(request: RevokeImportedSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
@@ -1420,8 +1452,9 @@ export interface GetStatsRequest extends Added<{
    */
   days: number;
   /**
-   * Limits the statistics to one tenant and omits the instance's counters, which span tenants.
-   * Requires `days`. Empty requires access to all tenants.
+   * Limits the statistics to one tenant. The response then omits the instance's counters, because
+   * they are not counted per tenant. Requires `days`. To leave this field empty, the caller needs
+   * access to all tenants.
    */
   tenantId: string;
 }> {
@@ -1476,8 +1509,8 @@ export interface PeriodStats {
   /** The number of sessions rejected by a subject, device or tenant session limit. */
   rejected: bigint;
   /**
-   * The number of sessions recorded as ended: revoked, expired, or already deleted when their end
-   * was recorded.
+   * The number of sessions that ended, by revocation or expiry. It includes sessions whose record
+   * was already deleted when the authority counted them.
    */
   ended: bigint;
   /** The number of revoked sessions, by reason. */
@@ -1487,8 +1520,9 @@ export interface PeriodStats {
   /** How many sessions reached their absolute deadline. */
   expiredAbsolute: bigint;
   /**
-   * An upper bound on the peak number of concurrent sessions. It adds up the partitions' peaks
-   * within each hour, which may not have coincided.
+   * An upper bound on the peak number of concurrent sessions. The authority adds up each
+   * partition's peak within an hour, so the true peak is lower if the partitions peaked at
+   * different moments.
    */
   peakSessions: bigint;
   /** A HyperLogLog estimate of how many distinct subjects received a session. */
@@ -1498,7 +1532,7 @@ export interface PeriodStats {
    * none ended.
    */
   averageDuration: Duration | undefined;
-  /** A histogram of the session lifetimes in `average_duration`. */
+  /** A histogram of session lifetimes, for the same sessions as `average_duration`. */
   durations: PeriodStats_Bucket[];
   /**
    * True if this tenant's numbers may be incomplete, because there were too many tenants to track
@@ -1535,7 +1569,7 @@ export const ReapSessionsRequest = coatcheck_v1_admin_service.ReapSessionsReques
 export interface ReapSessionsResponse {
   /** The number of session records that any authority instance deleted during the call. */
   removed: bigint;
-  /** True if more sessions are due than one round can process. */
+  /** True if more sessions are waiting to be expired or deleted than one round can process. */
   more: boolean;
 }
 export const ReapSessionsResponse = coatcheck_v1_admin_service.ReapSessionsResponse as MessageFns<ReapSessionsResponse>;
@@ -1657,9 +1691,12 @@ export interface ListWatchersResponse extends Added<{
 }
 export const ListWatchersResponse = coatcheck_v1_admin_service.ListWatchersResponse as MessageFns<ListWatchersResponse>;
 
-/** A caching client that follows the revocation log. */
+/** A client that caches validations and reads the revocation log. */
 export interface Watcher extends Added<{
-  /** The caller that the client authenticated as. Unlike `client_name`, it is not self-reported. */
+  /**
+   * The name of the configured caller whose credentials the client presented. The authority
+   * verifies this name, whereas the client chooses its own `client_name`.
+   */
   caller: string;
 }> {
   /** The name that the client reported. */
@@ -1676,7 +1713,10 @@ export interface Watcher extends Added<{
   lastSyncAge: Duration | undefined;
   /** True if the client has a watch stream open to this instance. */
   streaming: boolean;
-  /** True if any call site accepts cached results older than the staleness bound. */
+  /**
+   * True if the application has opted, for any of its validations, to accept cached results older
+   * than the staleness bound.
+   */
   staleAllowed: boolean;
   /** How many results older than the staleness bound the client has accepted. */
   staleAccepts: bigint;
@@ -1685,7 +1725,7 @@ export const Watcher = coatcheck_v1_admin_service.Watcher as MessageFns<Watcher>
 
 /** The search filters. A session must match every filter that is set. */
 export interface FindSessionsRequest {
-  /** The tenant to search. Empty requires access to all tenants. */
+  /** The tenant to search. To leave this field empty, the caller needs access to all tenants. */
   tenantId: string;
   /** Matches sessions with this client id. */
   clientId: string;
@@ -1702,7 +1742,10 @@ export interface FindSessionsRequest {
   state: coatcheck_v1_session.SessionState;
   /** Matches sessions created before this time, by the store's clock. */
   createdBefore: Timestamp | undefined;
-  /** The target page size, at most 256. 0 means 50. A page may contain a few more. */
+  /**
+   * The target page size, at most 256. 0 means 50. A page can contain a few more sessions than
+   * requested.
+   */
   pageSize: number;
   /** The previous page's `next_page_token`. */
   pageToken: string;
@@ -1712,8 +1755,8 @@ export const FindSessionsRequest = coatcheck_v1_admin_service.FindSessionsReques
 /** A page of search results. */
 export interface FindSessionsResponse {
   /**
-   * The matches, unordered. A session that matches throughout the search appears at least once, and
-   * may appear twice.
+   * The matches, unordered. If a session matches the filters from the first page to the last, it is
+   * returned at least once, and possibly twice.
    */
   sessions: Session[];
   /**
@@ -1732,13 +1775,13 @@ export interface FindSessionsResponse {
 export const FindSessionsResponse = coatcheck_v1_admin_service.FindSessionsResponse as MessageFns<FindSessionsResponse>;
 
 /**
- * Selects a page of sessions to re-encrypt after a key change. Their content does not change, so
- * the call is safe to repeat.
+ * Selects a page of sessions to re-encrypt after a key change. Re-encryption does not change the
+ * attribute values, so the call is safe to repeat.
  */
 export interface ReencryptSessionsRequest {
   /**
    * Must equal the authority instance's `write_key`, or the call fails with INVALID_ARGUMENT. If
-   * both are empty, attributes are rewritten unencrypted.
+   * `key_id` is empty and the instance has no `write_key`, attributes are rewritten unencrypted.
    */
   keyId: string;
   /** The previous page's `next_page_token`. */
@@ -1753,8 +1796,8 @@ export interface ReencryptSessionsResponse {
   /** How many sessions needed no rewrite. */
   unchanged: number;
   /**
-   * The number of sessions with an attribute version that this instance cannot decrypt. That
-   * version is left unchanged.
+   * The number of sessions whose current or earlier attributes this instance cannot decrypt. Those
+   * attributes are left unchanged.
    */
   unreadable: number;
   /** The number of sessions skipped because every attempt conflicted with a concurrent update. */
@@ -1770,7 +1813,10 @@ export const ReencryptSessionsResponse = coatcheck_v1_admin_service.ReencryptSes
 export interface BatchRevokeSessionsRequest {
   /** The ids of the sessions, at most 256. */
   sessionIds: string[];
-  /** If set, sessions of other tenants are not found. Empty requires access to all tenants. */
+  /**
+   * If set, sessions of other tenants are not found. To leave this field empty, the caller needs
+   * access to all tenants.
+   */
   tenantId: string;
   /** The reason to store with the revoked sessions. */
   reason: coatcheck_v1_session.RevocationReason;
@@ -1778,7 +1824,7 @@ export interface BatchRevokeSessionsRequest {
   reasonAdmin: string;
   /** A message to show the users, at most 512 bytes. */
   reasonUser: string;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
@@ -1794,18 +1840,18 @@ export interface BatchRevokeSessionsResponse {
   /** How many ids are unknown or belong to another tenant. */
   notFound: number;
   /**
-   * For each affected partition, the latest revision of a listed session's REVOKED event, or of the
-   * CHANGED event written for an unknown id.
+   * One log revision per affected partition: that of the latest event for any of the listed ids. A
+   * revoked session has a REVOKED event, and an unknown id gets a CHANGED event.
    */
   revisions: Revision[];
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved: coatcheck_v1_session_service.Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
 export const BatchRevokeSessionsResponse = coatcheck_v1_admin_service.BatchRevokeSessionsResponse as MessageFns<BatchRevokeSessionsResponse>;
 
-/** Confirms and explains the revocation of every session of every tenant. */
+/** The request to revoke every session of every tenant. It must contain a confirmation phrase. */
 export interface RevokeAllSessionsRequest {
   /** Must be exactly "revoke all sessions". */
   confirm: string;
@@ -1815,7 +1861,7 @@ export interface RevokeAllSessionsRequest {
   reasonAdmin: string;
   /** A message to show the users, at most 512 bytes. */
   reasonUser: string;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation: coatcheck_v1_session_service.Propagation;
   /** Idempotency key. */
   requestId: string;
@@ -1826,7 +1872,7 @@ export const RevokeAllSessionsRequest = coatcheck_v1_admin_service.RevokeAllSess
 export interface RevokeAllSessionsResponse {
   /** The revision of the REVOKED event in each partition. */
   revisions: Revision[];
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved: coatcheck_v1_session_service.Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
@@ -1941,12 +1987,13 @@ export { ErrorReason } from "./coatcheck/v1/error_reason.js";
 export interface WatchRevocationsRequest {
   /**
    * The revisions to resume after, at most one per partition. An omitted partition starts at its
-   * newest revision. If a revision cannot be resumed, the stream sends Reset and continues.
+   * newest revision. If the authority cannot resume from a requested revision, it sends a Reset
+   * message and keeps the stream open.
    */
   position: Revision[];
   /**
-   * The tenants to watch, at most 64. Empty means all of the caller's tenants. Ranges still span
-   * the events of other tenants.
+   * The tenants to watch, at most 64. Empty means all of the caller's tenants. The stream omits the
+   * events of other tenants, but the revision ranges that it reports still include their revisions.
    */
   tenantIds: string[];
   /** The deployment that `position` came from. Required with `position`. */
@@ -1968,9 +2015,9 @@ export interface WatchRevocationsResponse {
     | { $case: "opened"; value: Opened }
     /** Delivers new events. */
     | { $case: "batch"; value: RevocationBatch }
-    /** Advances the client's position without delivering events. */
+    /** Moves the client's position in the log forward, without delivering any events. */
     | { $case: "progress"; value: Progress }
-    /** Reports that the client's position cannot be resumed. */
+    /** Reports that the stream cannot resume from the client's position in the log. */
     | { $case: "reset"; value: Reset }
     /** Warns that the authority instance will close the stream soon. */
     | { $case: "goaway"; value: Goaway }
@@ -1981,11 +2028,13 @@ export const WatchRevocationsResponse = coatcheck_v1_revocation_service.WatchRev
 /** The first message on a watch stream. */
 export interface Opened {
   /**
-   * The revision at which each partition starts, which is the requested one unless a Reset follows.
-   * A partition is omitted if the authority instance is behind on it, and joins the stream later.
+   * The log revision from which the stream starts in each partition. It is the revision that the
+   * client requested, unless a Reset message follows. A partition is omitted if the authority
+   * instance has not yet read its log up to the requested revision. The stream adds that partition
+   * later.
    */
   position: Revision[];
-  /** Identifies the deployment. Send it back when resuming from a position. */
+  /** Identifies the deployment. Send this id in any request that resumes from a saved log position. */
   deploymentId: string;
   /** The staleness bound: how long a cache may accept a revoked session. */
   maxStaleness: Duration | undefined;
@@ -1994,45 +2043,48 @@ export interface Opened {
 }
 export const Opened = coatcheck_v1_revocation_service.Opened as MessageFns<Opened>;
 
-/** The tenants whose events a client receives. Its log position proves nothing about other tenants. */
+/**
+ * The tenants whose events a client receives. A client that has read the log up to some revision
+ * can still have missed the earlier events of any other tenant.
+ */
 export interface Coverage {
   /** True if the client receives the events of all tenants. */
   everyTenant: boolean;
-  /** The covered tenants, without duplicates, if `every_tenant` is false. */
+  /** The tenants whose events the client receives, without duplicates, if `every_tenant` is false. */
   tenantIds: string[];
 }
 export const Coverage = coatcheck_v1_revocation_service.Coverage as MessageFns<Coverage>;
 
 /** A batch of events, in log order. */
 export interface RevocationBatch {
-  /** The sections of the log that this batch covers. */
+  /** The ranges of log revisions that this batch covers. */
   ranges: Range[];
   /**
-   * The watched tenants' events in `ranges`. Events with the same revision are never split across
-   * messages.
+   * All events within `ranges` that concern the tenants that the client is watching. Events with
+   * the same revision are never split across messages.
    */
   events: RevocationEvent[];
 }
 export const RevocationBatch = coatcheck_v1_revocation_service.RevocationBatch as MessageFns<RevocationBatch>;
 
 /**
- * Keeps the client's position recent in all partitions, including idle ones. It does not renew the
- * client's lease.
+ * Moves the client's log position forward in all partitions, including those without new events for
+ * the client. This message does not extend the time for which the client may use its cache.
  */
 export interface Progress {
-  /** The sections of the log that this message covers. */
+  /** The ranges of log revisions that this message covers. */
   ranges: Range[];
 }
 export const Progress = coatcheck_v1_revocation_service.Progress as MessageFns<Progress>;
 
 /**
- * Reports that the client may have missed events. Entries that it cached earlier for these
- * partitions must be revalidated within the staleness bound.
+ * Reports that the client may have missed events. The client must not use the sessions that it had
+ * cached for these partitions for longer than the staleness bound without validating them again.
  */
 export interface Reset {
-  /** The revision from which each affected partition continues. */
+  /** The revision from which the client continues to read the log, for each affected partition. */
   at: Revision[];
-  /** Why the position could not be resumed. */
+  /** Why the client could not continue from its position in the log. */
   reason: coatcheck_v1_revocation_service.ResetReason;
 }
 export const Reset = coatcheck_v1_revocation_service.Reset as MessageFns<Reset>;
@@ -2048,7 +2100,10 @@ export const Goaway = coatcheck_v1_revocation_service.Goaway as MessageFns<Goawa
 export interface RevocationEvent {
   /** The event's position in the log. */
   revision: Revision | undefined;
-  /** Identifies the event across generations of the log. */
+  /**
+   * Identifies the event. Unlike the revision, the id of a revocation stays the same if the
+   * revocation is replayed after a Redis failover.
+   */
   eventId: string;
   /** Whether the target was revoked or changed. */
   kind: coatcheck_v1_revocation_service.RevocationEventKind;
@@ -2066,13 +2121,13 @@ export interface RevocationEvent {
     | { $case: "all"; value: AllTarget }
     | undefined;
   /**
-   * For a target of several sessions, the event revokes those whose `issued` revision is below this
-   * one.
+   * Set if the event targets a group of sessions. The event revokes only the sessions that were
+   * created before this log revision, which are those with a lower `issued` revision.
    */
   cutoff?: Revision | undefined;
   /**
-   * The affected tenant. Empty for AllTarget, and if a caller with access to all tenants revoked an
-   * unknown session id without naming a tenant.
+   * The affected tenant. It is empty if the event targets all tenants. It is also empty if a caller
+   * with access to all tenants revoked an unknown session id without naming a tenant.
    */
   tenantId: string;
   /** Why the sessions were revoked. */
@@ -2128,32 +2183,44 @@ export interface SyncRevocationsRequest {
   instanceId: string;
   /** The version of the client library, at most 64 bytes. */
   sdkVersion: string;
-  /** True if any call site accepts cached results older than the staleness bound. */
+  /**
+   * True if the application has opted, for any of its validations, to accept cached results older
+   * than the staleness bound.
+   */
   staleAllowed: boolean;
-  /** How many results older than the staleness bound the client accepted since its previous Sync. */
+  /**
+   * How many results older than the staleness bound the client accepted since its previous
+   * SyncRevocations call.
+   */
   staleAccepts: bigint;
 }
 export const SyncRevocationsRequest = coatcheck_v1_revocation_service.SyncRevocationsRequest as MessageFns<SyncRevocationsRequest>;
 
 /** The events that the client has missed, and the newest revision of each partition. */
 export interface SyncRevocationsResponse {
-  /** The sections of the log that this response covers. */
+  /** The ranges of log revisions that this response covers. */
   ranges: Range[];
   /**
-   * The events in `ranges`, at most 1,000. If there are more, `ranges` end below `heads`, and the
-   * client should call again.
+   * The events in `ranges`, at most 1,000. If more events remain, the ranges stop short of the
+   * newest revisions in `heads`, and the client should call again.
    */
   events: RevocationEvent[];
   /**
    * Each partition's newest revision, read after the request arrived. A partition that could not be
-   * read is omitted, and its lease is not renewed.
+   * read is omitted, and the client must not renew its cache lease for that partition.
    */
   heads: Revision[];
-  /** The partitions whose position could not be resumed. Apply these before `ranges`. */
+  /**
+   * The partitions in which the client cannot continue from its log position. Apply these before
+   * `ranges`.
+   */
   resets: Reset[];
-  /** The staleness bound: how long the renewed lease lasts, counted from when the request was sent. */
+  /**
+   * The staleness bound: how long the client may use its cache after this call, counted from when
+   * it sent the request.
+   */
   maxStaleness: Duration | undefined;
-  /** Identifies the deployment. Send it back with the next position. */
+  /** Identifies the deployment. Send this id in the next request, together with `position`. */
   deploymentId: string;
   /**
    * The tenants whose events this response includes. Set only if the request's `tenant_ids` was
@@ -2181,9 +2248,9 @@ export interface RevocationServiceServer extends grpc.UntypedServiceImplementati
 /**
  * Delivers the revocation log to clients that cache validations.
  *
- * The log has 16 partitions. A client's position is the last revision that it applied in each, and
- * a partition's head is its newest revision. The staleness bound (L) is the longest time for which
- * a cache may accept a revoked session.
+ * The log has 16 partitions. A revision identifies a point in one partition's log. A client's
+ * position consists of the last revision that it applied in each partition. The staleness bound (L)
+ * is the longest time for which a cache may accept a revoked session.
  */
 export interface RevocationServiceClient extends grpc.Client {
   /**
@@ -2194,10 +2261,10 @@ export interface RevocationServiceClient extends grpc.Client {
   watchRevocations(request: WatchRevocationsRequest, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   watchRevocations(request: WatchRevocationsRequest, metadata?: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   /**
-   * Returns the events after the client's position, and each partition's head. The response renews
-   * the client's lease (its permission to use its cache) for the staleness bound, counted from when
-   * the request was sent. Any authority instance can serve this call, with or without an open
-   * stream.
+   * Returns the events that the client has not applied yet, and the newest revision of each
+   * partition. The response renews the client's lease (its permission to use its cache) for the
+   * staleness bound, counted from when the request was sent. Any authority instance can serve this
+   * call, with or without an open stream.
    */
   syncRevocations(request: SyncRevocationsRequest, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
   syncRevocations(request: SyncRevocationsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;

@@ -36,9 +36,9 @@ const definitions = {
     default: 10_000,
     min: 1,
     max: 1_000_000,
-    unit: "Open connections to the instance. An SDK client opens up to three",
+    unit: "Open connections to the instance. An SDK client opens up to three connections",
     meaning:
-      "The instance closes a connection that has made no authenticated call: the oldest one from the IP address that has the most such connections",
+      "The instance closes a connection that has not made an authenticated call. It picks the IP address with the most such connections, and closes the oldest of them",
   },
   connectionsPerCallerMax: {
     ...perCaller,
@@ -68,7 +68,7 @@ const definitions = {
     max: 60_000,
     unit: "The time that a client may take to send a whole request, or to read the next 64 kB of a response",
     meaning:
-      "The HTTP/2 stream is reset, which gRPC reports as `RESOURCE_EXHAUSTED`. For a watch stream, the staleness bound applies instead of this limit",
+      "The HTTP/2 stream is reset, which gRPC reports as `RESOURCE_EXHAUSTED`. On a watch stream, the time limit is the staleness bound instead",
   },
   heldBytesPerConnectionMax: {
     default: 16 * MIB,
@@ -76,7 +76,7 @@ const definitions = {
     max: 1024 * MIB,
     unit: "Bytes buffered for one connection: requests that are arriving or being processed, and responses that the client has not read",
     meaning:
-      "The call that has waited longest for its client is reset. The limit must leave room for the largest response, which is 8 MiB",
+      "The instance aborts the call that has waited longest for the client to finish sending the request or to read the response. The limit must be larger than the largest possible response (8 MiB)",
   },
   heldBytesPerCallerMax: {
     default: 64 * MIB,
@@ -84,7 +84,7 @@ const definitions = {
     max: 16_384 * MIB,
     unit: "Bytes of requests and responses buffered for one caller, or for one IP address before it has authenticated",
     meaning:
-      "The call that has waited longest for its client is reset, so clients that read their responses promptly are affected last",
+      "The instance aborts that caller's calls, starting with the one whose request or response has been stalled longest. Clients that read their responses promptly are affected last",
   },
   heldBytesMax: {
     default: 256 * MIB,
@@ -92,7 +92,7 @@ const definitions = {
     max: 65_536 * MIB,
     unit: "Bytes of requests and responses buffered by the instance. Each incomplete request counts an extra 16 KiB",
     meaning:
-      "The call that has waited longest for its client is reset. Give the process this much memory in addition to its normal use",
+      "The instance aborts calls, starting with the one whose request or response has been stalled longest. Give the process this much memory in addition to its normal use",
   },
   receiveBytesMax: {
     default: 262_144,
@@ -106,9 +106,9 @@ const definitions = {
     default: 4096,
     min: 16,
     max: 65_536,
-    unit: "Unary calls in flight, and separately their total [weight](#call-weights)",
+    unit: "Unary calls in flight. The same limit also applies to their total [weight](#call-weights), an estimate of their cost",
     meaning:
-      "[Load shedding](#load-shedding) refuses calls with `OVERLOADED`, starting at half the limit. This bounds the queue for Redis, which needs about 100 ms for 4096 validations",
+      "[Load shedding](#load-shedding) refuses calls with `OVERLOADED`, starting at half the limit. The limit keeps the queue of Redis commands short: Redis needs about 100 ms to process 4096 validations",
   },
   eventLoopDelayMaxMs: {
     ...off,
@@ -116,7 +116,7 @@ const definitions = {
     max: 60_000,
     unit: "The delay of the event loop, if it lasts for at least half a second",
     meaning:
-      "[Load shedding](#load-shedding) refuses calls with `OVERLOADED`, starting at half the limit. Syncs and revocations are exempt",
+      "[Load shedding](#load-shedding) refuses calls with `OVERLOADED`, starting at half the limit. `SyncRevocations` calls and revocations are exempt",
   },
   storeWaitMaxMs: {
     default: 300,
@@ -124,15 +124,15 @@ const definitions = {
     max: 10_000,
     unit: "The time that Redis may take to reply",
     meaning:
-      "The call fails with `STORE_OUTCOME_UNKNOWN`, and new calls fail immediately until Redis replies. [Load shedding](#load-shedding) starts when every reply takes half the limit",
+      "The call fails with `STORE_OUTCOME_UNKNOWN`, and new calls fail immediately until Redis replies. [Load shedding](#load-shedding) starts when even the fastest replies take half of this time",
   },
   callsPerCallerMax: {
     ...perCaller,
     default: 1024,
     max: 65_536,
-    unit: "The total [weight](#call-weights) of one caller's unary calls in flight",
+    unit: "The total [weight](#call-weights) (estimated cost) of one caller's unary calls in flight",
     meaning:
-      "The call fails with `RATE_LIMITED`, so that one caller cannot use up `calls_in_flight_max`. The limit is doubled for Syncs and tripled for revocations",
+      "The call fails with `RATE_LIMITED`, so that one caller cannot use up `calls_in_flight_max`. The limit is doubled for `SyncRevocations` calls and tripled for revocations",
   },
   rateWindowMs: {
     default: 10_000,
@@ -199,9 +199,9 @@ const definitions = {
     ...perCaller,
     default: 1000,
     max: 100_000_000,
-    unit: "Revocations by one caller that find nothing to revoke, per window. Subjects without sessions and unknown sessions are counted separately",
+    unit: "Revocations by one caller that find nothing to revoke, per window. Revocations of a subject that has no sessions and revocations of an unknown session have separate counters",
     meaning:
-      "Further such revocations fail with `RATE_LIMITED`, because each adds an event that pushes an older one out of the revocation log. Existing sessions can still be revoked",
+      "Further revocations that find nothing fail with `RATE_LIMITED`. They are limited because each one still adds an event to the revocation log and so displaces an older event. Existing sessions can still be revoked",
   },
   streamsPerPeerMax: {
     ...perCaller,
@@ -215,7 +215,7 @@ const definitions = {
     default: 10_000,
     min: 1,
     max: 100_000,
-    unit: "Watch streams of the instance. Each uses memory and CPU time",
+    unit: "Watch streams of the instance. Each stream uses memory and CPU time",
     meaning: "The stream fails with `TOO_MANY_WATCHERS`",
   },
   watchRingEvents: {
@@ -223,7 +223,7 @@ const definitions = {
     min: 256,
     max: 65_536,
     unit: "Recent revocation events that the instance buffers in memory, per partition",
-    meaning: "A watch stream that is further behind is served from the log in Redis",
+    meaning: "If a watch stream needs older events, the instance reads them from Redis",
   },
   logEvents: {
     default: 10_000,
@@ -231,15 +231,15 @@ const definitions = {
     max: 1_000_000,
     unit: "Events retained in the revocation log, per partition",
     meaning:
-      "The oldest events are deleted. A client that has missed a deleted event is reset and must revalidate its cached sessions of that partition",
+      "The oldest events are deleted. A client that had not yet received a deleted event must validate its cached sessions of that partition again",
   },
   auditEvents: {
     default: 20_000,
     min: 1000,
     max: 10_000_000,
-    unit: "Audit entries retained per partition, in each stream of the audit trail",
+    unit: "Audit entries retained per partition, counted separately for changes, denied calls and expiries",
     meaning:
-      "The oldest entry of the caller and tenant with the most entries is evicted; see [audit retention](../operations/audit.md#retention)",
+      "The authority selects the caller with the most entries, then that caller's tenant with the most, and evicts its oldest entry; see [audit retention](../operations/audit.md#retention)",
   },
   auditRetentionMs: {
     default: 30 * DAY_MS,
@@ -254,7 +254,7 @@ const definitions = {
     max: 10_000_000,
     unit: "Ended sessions that are queued for the archive file, per partition",
     meaning:
-      "Further sessions are not archived, so that a full disk cannot fill Redis. The archive file records how many were missed",
+      "Further sessions are not archived, so that the queue cannot fill Redis while the archive file is unwritable. The archive file records how many sessions were skipped",
   },
   tracedCallsMax: {
     default: 200,
@@ -262,7 +262,7 @@ const definitions = {
     max: 100_000,
     unit: "Calls traced per second, if traces are exported",
     meaning:
-      "Further calls are served without spans, even if the caller or the sampler selected them",
+      "Further calls are served without spans, even if the caller's trace context or the sampler selected them for tracing",
   },
   memorySessionsMax: {
     default: 1_000_000,

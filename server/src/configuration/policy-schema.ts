@@ -24,7 +24,7 @@ export const policySchema = z.strictObject({
   touch_interval: duration(POLICY_DURATIONS.touchIntervalMs)
     .optional()
     .describe(
-      "The minimum time between two writes of a session's last activity. If a quarter of the idle timeout is shorter, that is used instead",
+      "The minimum time between two writes of a session's last activity. The authority uses at most a quarter of the idle timeout, even if this value is larger",
     ),
   rotation_grace: duration(POLICY_DURATIONS.rotationGraceMs)
     .optional()
@@ -36,7 +36,7 @@ export const policySchema = z.strictObject({
     .enum(LIMIT_ACTIONS)
     .optional()
     .describe(
-      "Whether a new session is denied, or which existing sessions are revoked, if the subject is at `max_sessions_per_subject`",
+      "What happens if the subject is at `max_sessions_per_subject`: the new session is denied, or existing sessions are revoked",
     ),
   max_sessions_per_device: whole(SESSIONS_PER_DEVICE)
     .optional()
@@ -47,7 +47,7 @@ export const policySchema = z.strictObject({
     .enum(LIMIT_ACTIONS)
     .optional()
     .describe(
-      "Whether a new session is denied, or which of the device's sessions are revoked, if the device is at `max_sessions_per_device`",
+      "What happens if the device is at `max_sessions_per_device`: the new session is denied, or existing sessions of the device are revoked",
     ),
   recovery_window: duration(POLICY_DURATIONS.recoveryWindowMs)
     .optional()
@@ -88,7 +88,7 @@ export const policySchema = z.strictObject({
       ip_prefix_v6: whole(IP_PREFIX_V6)
         .optional()
         .describe(
-          "The number of leading bits of an IPv6 address that are compared. 0 compares the whole address, although a device may change the last 64 bits every day",
+          "The number of leading bits of an IPv6 address that are compared. 0 compares the whole address. Note that a device may change the last 64 bits of its address every day",
         ),
     })
     .optional(),

@@ -61,7 +61,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["reason"],
     meaning:
-      "Sessions ended by calls to this instance. Revoking all sessions of a subject adds an estimate of their number",
+      "Sessions ended by calls to this instance. When all sessions of a subject are revoked, the counter increases by an estimate of their number",
     // Start at 0, because `increase` ignores a series' first value and the first reuse must alert.
     read: ({ sessionsEnded }) => each(new Map([["token-reuse", 0], ...sessionsEnded])),
   },
@@ -87,7 +87,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["partition"],
     meaning:
-      "Sessions that the store has not marked as ended. Expired and bulk-revoked sessions count until a background task marks them",
+      "Sessions that the store has not marked as ended. Expired and bulk-revoked sessions are included until a background task marks them as ended",
     read: ({ sizes }) => byPartition(sizes, ({ liveSessions }) => liveSessions),
   },
   {
@@ -104,7 +104,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "s",
     labels: ["partition"],
     meaning:
-      "How far the partition's time is ahead of the Redis clock. A value above 0 means that the Redis clock was set back; sessions continue to age in the meantime",
+      "How far the Redis clock is behind the time that Coatcheck uses for session deadlines in this partition. A value above 0 means that the Redis clock was set back. Coatcheck's own time keeps advancing, so sessions still expire",
     read: ({ sizes }) => byPartition(sizes, ({ aheadMs }) => aheadMs / 1_000),
   },
   {
@@ -122,7 +122,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["partition"],
     meaning:
-      "The highest number of active sessions that the partition has ever had. Partitions may have peaked at different times",
+      "The highest number of active sessions that the partition has ever had. The sum over partitions can exceed the true peak, because they may have peaked at different times",
     read: ({ sizes }) => byPartition(sizes, ({ peakSessions }) => peakSessions),
   },
   {
@@ -191,7 +191,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: [],
     meaning:
-      "Ended sessions that were never archived, and that this instance reported as missed in its archive file",
+      "Ended sessions that could not be archived. The instance that notes the gap in its archive file counts them",
     read: ({ archiveMissed }) => [[archiveMissed]],
   },
   {
@@ -301,7 +301,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "1",
     labels: ["source"],
     meaning:
-      "Load as a fraction of its limit, for each source: `calls`, `weight`, `event_loop` and `store`. Load shedding starts when any source reaches 0.5",
+      "Load as a fraction of its limit, for each source: `calls` (calls in flight), `weight` (their estimated cost), `event_loop` (event loop delay) and `store` (the wait for Redis). Load shedding starts when any source reaches 0.5",
     read: ({ loadShares }) => each(loadShares),
   },
   {
@@ -344,7 +344,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{event}",
     labels: ["partition"],
     meaning:
-      "Sequence number of the newest event that this instance has read from the revocation log. It restarts with each generation",
+      "Sequence number of the newest event that this instance has read from the revocation log. It starts again whenever `coatcheck_log_generation` changes",
     read: ({ feeds }) => byPartition(feeds, ({ head }) => head?.sequence),
   },
   {
@@ -353,7 +353,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "us",
     labels: ["partition"],
     meaning:
-      "Generation of the revocation log, as a Unix time in microseconds. A change means that Redis may have lost writes, as in a failover or a restore",
+      "Identifier of the revocation log's current timeline (its generation), as a Unix time in microseconds. A change means that Redis may have lost writes, as in a failover or a restore",
     read: ({ feeds }) => byPartition(feeds, ({ head }) => head?.generation),
   },
   {
@@ -362,7 +362,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{event}",
     labels: ["partition"],
     meaning:
-      "Events retained in the revocation log. A client that misses more events than this is reset",
+      "Events retained in the revocation log. A client that falls further behind than this must validate its cached sessions again",
     read: ({ sizes }) => byPartition(sizes, ({ logEvents }) => logEvents),
   },
   {
@@ -371,7 +371,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{event}",
     labels: ["partition"],
     meaning:
-      "Recent revocation events that this instance buffers in memory. A watch stream that is further behind is served from Redis",
+      "Recent revocation events that this instance buffers in memory. If a watch stream needs older events, the instance reads them from Redis",
     read: ({ feeds }) => byPartition(feeds, ({ ringEvents }) => ringEvents),
   },
   {
@@ -380,7 +380,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "s",
     labels: ["partition"],
     meaning:
-      "Time since this instance last read the partition's revocation log. Above 1 second, the instance is not ready",
+      "Time since this instance last read the partition's revocation log. If this exceeds 1 second, the instance reports that it is not ready",
     read: ({ feeds }) => byPartition(feeds, ({ ageMs }) => ageMs / 1000),
   },
   {
@@ -398,7 +398,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{restart}",
     labels: [],
     meaning:
-      "Times that this instance discarded a partition's buffered revocation events, because the log had a new generation or a gap",
+      "Times that this instance discarded a partition's buffered revocation events, because Redis may have lost writes (a new log generation) or the instance had missed events",
     read: ({ tailRestarts }) => [[tailRestarts]],
   },
   {
@@ -457,7 +457,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{answer}",
     labels: [],
     meaning:
-      "Validations that SDKs report having accepted beyond the staleness bound while the authority was unavailable (`maxStaleOnErrorMs`)",
+      "Validations for which SDKs used a cached session older than the staleness bound, as `maxStaleOnErrorMs` allows while the authority is unavailable. The SDKs report this count",
     read: ({ staleAccepts }) => [[staleAccepts]],
   },
   {
@@ -483,7 +483,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: [],
     meaning:
-      "Redis commands that await a reply, including those that have timed out. A command counts once for each session that it covers",
+      "Redis commands that await a reply, including those that have timed out. A command for a batch of sessions counts once per session",
     read: ({ storeOutstanding }) => [[storeOutstanding]],
   },
   {
@@ -508,7 +508,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{event}",
     labels: [],
     meaning:
-      "Revocations lost in a failover that this instance replayed to Redis before any other instance did",
+      "Revocations that Redis lost in a failover and that this instance wrote to Redis again. Only the first instance to restore a revocation counts it",
     read: ({ storeEventsReasserted }) => [[storeEventsReasserted]],
   },
   {

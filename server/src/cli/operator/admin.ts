@@ -75,7 +75,7 @@ export function addAdminCommands(program: Command, run: Runner): void {
   program
     .command("watchers")
     .description(
-      "list the clients that follow one authority instance's revocation log, and their lag",
+      "list the clients that read the revocation log from one authority instance, and their lag",
     )
     .action(async () => {
       await run(printWatchers);

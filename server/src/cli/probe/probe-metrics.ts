@@ -13,7 +13,7 @@ export const PROBE_INSTRUMENTS = {
     unit: "s",
     labels: [],
     meaning:
-      "Time from the response to a revoke call until a probe's SDK process last accepted the session from its cache; a lower bound on the revocation delay",
+      "How long a probe's SDK process kept accepting a revoked session from its cache, measured from when the revoke call returned. The true revocation delay is at least this long",
   },
   latency: {
     name: "coatcheck_revocation_latency_seconds",
@@ -21,7 +21,7 @@ export const PROBE_INSTRUMENTS = {
     unit: "s",
     labels: [],
     meaning:
-      "Time from sending a revoke call until a probe's SDK process last accepted the session from its cache; an upper bound on the revocation delay",
+      "How long a probe's SDK process kept accepting a revoked session from its cache, measured from when the revoke call was sent. The true revocation delay is at most this long",
   },
   rounds: {
     name: "coatcheck_probe_rounds_total",

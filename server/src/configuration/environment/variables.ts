@@ -42,7 +42,7 @@ export const VARIABLES = {
   COATCHECK_DANGEROUS_PLAINTEXT: {
     ...FLAG,
     meaning:
-      "Allows listening on a non-loopback address without TLS, and then also without configured callers. Use it only on a trusted network",
+      "Allows listening on a non-loopback address without TLS. In that case, the authority also starts if no callers are configured for authentication. Use it only on a trusted network",
   },
   COATCHECK_DANGEROUS_REDIS: {
     ...FLAG,

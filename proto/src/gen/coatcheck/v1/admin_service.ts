@@ -34,8 +34,9 @@ export interface GetStatsRequest {
     | number
     | undefined;
   /**
-   * Limits the statistics to one tenant and omits the instance's counters, which span tenants.
-   * Requires `days`. Empty requires access to all tenants.
+   * Limits the statistics to one tenant. The response then omits the instance's counters, because
+   * they are not counted per tenant. Requires `days`. To leave this field empty, the caller needs
+   * access to all tenants.
    */
   tenantId?: string | undefined;
 }
@@ -120,8 +121,8 @@ export interface PeriodStats {
     | bigint
     | undefined;
   /**
-   * The number of sessions recorded as ended: revoked, expired, or already deleted when their end
-   * was recorded.
+   * The number of sessions that ended, by revocation or expiry. It includes sessions whose record
+   * was already deleted when the authority counted them.
    */
   ended?:
     | bigint
@@ -139,8 +140,9 @@ export interface PeriodStats {
     | bigint
     | undefined;
   /**
-   * An upper bound on the peak number of concurrent sessions. It adds up the partitions' peaks
-   * within each hour, which may not have coincided.
+   * An upper bound on the peak number of concurrent sessions. The authority adds up each
+   * partition's peak within an hour, so the true peak is lower if the partitions peaked at
+   * different moments.
    */
   peakSessions?:
     | bigint
@@ -156,7 +158,7 @@ export interface PeriodStats {
   averageDuration?:
     | Duration
     | undefined;
-  /** A histogram of the session lifetimes in `average_duration`. */
+  /** A histogram of session lifetimes, for the same sessions as `average_duration`. */
   durations?:
     | PeriodStats_Bucket[]
     | undefined;
@@ -197,7 +199,7 @@ export interface ReapSessionsResponse {
   removed?:
     | bigint
     | undefined;
-  /** True if more sessions are due than one round can process. */
+  /** True if more sessions are waiting to be expired or deleted than one round can process. */
   more?: boolean | undefined;
 }
 
@@ -360,7 +362,7 @@ export interface ListWatchersResponse {
   totalSize?: number | undefined;
 }
 
-/** A caching client that follows the revocation log. */
+/** A client that caches validations and reads the revocation log. */
 export interface Watcher {
   /** The name that the client reported. */
   clientName?:
@@ -390,7 +392,10 @@ export interface Watcher {
   streaming?:
     | boolean
     | undefined;
-  /** True if any call site accepts cached results older than the staleness bound. */
+  /**
+   * True if the application has opted, for any of its validations, to accept cached results older
+   * than the staleness bound.
+   */
   staleAllowed?:
     | boolean
     | undefined;
@@ -398,13 +403,16 @@ export interface Watcher {
   staleAccepts?:
     | bigint
     | undefined;
-  /** The caller that the client authenticated as. Unlike `client_name`, it is not self-reported. */
+  /**
+   * The name of the configured caller whose credentials the client presented. The authority
+   * verifies this name, whereas the client chooses its own `client_name`.
+   */
   caller?: string | undefined;
 }
 
 /** The search filters. A session must match every filter that is set. */
 export interface FindSessionsRequest {
-  /** The tenant to search. Empty requires access to all tenants. */
+  /** The tenant to search. To leave this field empty, the caller needs access to all tenants. */
   tenantId?:
     | string
     | undefined;
@@ -435,7 +443,10 @@ export interface FindSessionsRequest {
   createdBefore?:
     | Timestamp
     | undefined;
-  /** The target page size, at most 256. 0 means 50. A page may contain a few more. */
+  /**
+   * The target page size, at most 256. 0 means 50. A page can contain a few more sessions than
+   * requested.
+   */
   pageSize?:
     | number
     | undefined;
@@ -446,8 +457,8 @@ export interface FindSessionsRequest {
 /** A page of search results. */
 export interface FindSessionsResponse {
   /**
-   * The matches, unordered. A session that matches throughout the search appears at least once, and
-   * may appear twice.
+   * The matches, unordered. If a session matches the filters from the first page to the last, it is
+   * returned at least once, and possibly twice.
    */
   sessions?:
     | Session[]
@@ -471,13 +482,13 @@ export interface FindSessionsResponse {
 }
 
 /**
- * Selects a page of sessions to re-encrypt after a key change. Their content does not change, so
- * the call is safe to repeat.
+ * Selects a page of sessions to re-encrypt after a key change. Re-encryption does not change the
+ * attribute values, so the call is safe to repeat.
  */
 export interface ReencryptSessionsRequest {
   /**
    * Must equal the authority instance's `write_key`, or the call fails with INVALID_ARGUMENT. If
-   * both are empty, attributes are rewritten unencrypted.
+   * `key_id` is empty and the instance has no `write_key`, attributes are rewritten unencrypted.
    */
   keyId?:
     | string
@@ -497,8 +508,8 @@ export interface ReencryptSessionsResponse {
     | number
     | undefined;
   /**
-   * The number of sessions with an attribute version that this instance cannot decrypt. That
-   * version is left unchanged.
+   * The number of sessions whose current or earlier attributes this instance cannot decrypt. Those
+   * attributes are left unchanged.
    */
   unreadable?:
     | number
@@ -521,7 +532,10 @@ export interface BatchRevokeSessionsRequest {
   sessionIds?:
     | string[]
     | undefined;
-  /** If set, sessions of other tenants are not found. Empty requires access to all tenants. */
+  /**
+   * If set, sessions of other tenants are not found. To leave this field empty, the caller needs
+   * access to all tenants.
+   */
   tenantId?:
     | string
     | undefined;
@@ -537,7 +551,7 @@ export interface BatchRevokeSessionsRequest {
   reasonUser?:
     | string
     | undefined;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation?:
     | Propagation
     | undefined;
@@ -560,13 +574,13 @@ export interface BatchRevokeSessionsResponse {
     | number
     | undefined;
   /**
-   * For each affected partition, the latest revision of a listed session's REVOKED event, or of the
-   * CHANGED event written for an unknown id.
+   * One log revision per affected partition: that of the latest event for any of the listed ids. A
+   * revoked session has a REVOKED event, and an unknown id gets a CHANGED event.
    */
   revisions?:
     | Revision[]
     | undefined;
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved?:
     | Propagation
     | undefined;
@@ -574,7 +588,7 @@ export interface BatchRevokeSessionsResponse {
   effectiveWithin?: Duration | undefined;
 }
 
-/** Confirms and explains the revocation of every session of every tenant. */
+/** The request to revoke every session of every tenant. It must contain a confirmation phrase. */
 export interface RevokeAllSessionsRequest {
   /** Must be exactly "revoke all sessions". */
   confirm?:
@@ -592,7 +606,7 @@ export interface RevokeAllSessionsRequest {
   reasonUser?:
     | string
     | undefined;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation?:
     | Propagation
     | undefined;
@@ -606,7 +620,7 @@ export interface RevokeAllSessionsResponse {
   revisions?:
     | Revision[]
     | undefined;
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved?:
     | Propagation
     | undefined;

@@ -18,8 +18,8 @@ export const ErrorReason = {
   /** UNSPECIFIED - Never returned. */
   UNSPECIFIED: 0,
   /**
-   * INVALID_FIELD - INVALID_ARGUMENT: a request field is invalid. The error metadata has its name in `field` and
-   * the rule in `bound`.
+   * INVALID_FIELD - INVALID_ARGUMENT: a request field is invalid. In the error metadata, `field` names the field
+   * and `bound` describes its allowed values.
    */
   INVALID_FIELD: 1,
   /** REQUEST_ID_REUSED - INVALID_ARGUMENT: the `request_id` was already used with different arguments. */
@@ -48,7 +48,7 @@ export const ErrorReason = {
   EXCEPT_SESSION_NOT_LIVE: 8,
   /**
    * SUBJECT_ALREADY_BOUND - FAILED_PRECONDITION: the session already has a subject, and the request would change its
-   * subject, policy or lifetime. Revoke it and create a new one.
+   * subject, policy or lifetime. Revoke the session and create a new one.
    */
   SUBJECT_ALREADY_BOUND: 9,
   /** RECOVERY_NOT_ALLOWED - FAILED_PRECONDITION: the session's policy does not allow recovery. */
@@ -60,7 +60,10 @@ export const ErrorReason = {
   RATE_LIMITED: 11,
   /** OVERLOADED - RESOURCE_EXHAUSTED: the authority is shedding load. */
   OVERLOADED: 12,
-  /** TOO_MANY_CUTOFFS - RESOURCE_EXHAUSTED: the tenant has reached the limit on stored revocations by `client_id`. */
+  /**
+   * TOO_MANY_CUTOFFS - RESOURCE_EXHAUSTED: RevokeTenantSessions was called with a `client_id`, but the tenant already
+   * has such revocations in effect for the maximum number of client ids.
+   */
   TOO_MANY_CUTOFFS: 13,
   /** STORE_FULL - RESOURCE_EXHAUSTED: the store has no capacity for a new session. */
   STORE_FULL: 14,
@@ -72,8 +75,8 @@ export const ErrorReason = {
    */
   STORE_OUTCOME_UNKNOWN: 16,
   /**
-   * BEHIND - UNAVAILABLE: this authority instance has not reached the revision that the caller sent. Try
-   * another instance.
+   * BEHIND - UNAVAILABLE: this authority instance has not yet read the revocation log up to the revision
+   * that the caller sent. Try another instance.
    */
   BEHIND: 17,
   /**

@@ -19,8 +19,8 @@ export interface Revision {
     | number
     | undefined;
   /**
-   * Identifies an unbroken timeline of the log. It increases whenever Redis may have lost
-   * acknowledged writes, such as after a restart, failover or restore.
+   * The log generation, a number that identifies one unbroken timeline of the log. It increases
+   * whenever Redis may have lost acknowledged writes, such as after a restart, failover or restore.
    */
   generation?:
     | bigint
@@ -30,8 +30,8 @@ export interface Revision {
 }
 
 /**
- * A gapless section of one partition's log. The enclosing message contains every event in the
- * range, except those of tenants that the client is not watching.
+ * A gapless section of one partition's log. The message that carries a range also carries every
+ * event in that range, except those of tenants that the client is not watching.
  */
 export interface Range {
   /** The range starts immediately after this revision. */

@@ -25,7 +25,7 @@ import { Timestamp } from "../../google/protobuf/timestamp.js";
 import { Range, Revision } from "./revision.js";
 import { InitiatingEntity, RevocationReason, RotationTrigger } from "./session.js";
 
-/** Why a log position cannot be resumed. */
+/** Why a client cannot continue from its position in the log. */
 export const ResetReason = {
   /** UNSPECIFIED - Never returned. */
   UNSPECIFIED: 0,
@@ -65,14 +65,15 @@ export namespace RevocationEventKind {
 export interface WatchRevocationsRequest {
   /**
    * The revisions to resume after, at most one per partition. An omitted partition starts at its
-   * newest revision. If a revision cannot be resumed, the stream sends Reset and continues.
+   * newest revision. If the authority cannot resume from a requested revision, it sends a Reset
+   * message and keeps the stream open.
    */
   position?:
     | Revision[]
     | undefined;
   /**
-   * The tenants to watch, at most 64. Empty means all of the caller's tenants. Ranges still span
-   * the events of other tenants.
+   * The tenants to watch, at most 64. Empty means all of the caller's tenants. The stream omits the
+   * events of other tenants, but the revision ranges that it reports still include their revisions.
    */
   tenantIds?:
     | string[]
@@ -104,10 +105,10 @@ export interface WatchRevocationsResponse {
     /** Delivers new events. */
     { $case: "batch"; value: RevocationBatch }
     | //
-    /** Advances the client's position without delivering events. */
+    /** Moves the client's position in the log forward, without delivering any events. */
     { $case: "progress"; value: Progress }
     | //
-    /** Reports that the client's position cannot be resumed. */
+    /** Reports that the stream cannot resume from the client's position in the log. */
     { $case: "reset"; value: Reset }
     | //
     /** Warns that the authority instance will close the stream soon. */
@@ -118,13 +119,15 @@ export interface WatchRevocationsResponse {
 /** The first message on a watch stream. */
 export interface Opened {
   /**
-   * The revision at which each partition starts, which is the requested one unless a Reset follows.
-   * A partition is omitted if the authority instance is behind on it, and joins the stream later.
+   * The log revision from which the stream starts in each partition. It is the revision that the
+   * client requested, unless a Reset message follows. A partition is omitted if the authority
+   * instance has not yet read its log up to the requested revision. The stream adds that partition
+   * later.
    */
   position?:
     | Revision[]
     | undefined;
-  /** Identifies the deployment. Send it back when resuming from a position. */
+  /** Identifies the deployment. Send this id in any request that resumes from a saved log position. */
   deploymentId?:
     | string
     | undefined;
@@ -136,48 +139,51 @@ export interface Opened {
   coverage?: Coverage | undefined;
 }
 
-/** The tenants whose events a client receives. Its log position proves nothing about other tenants. */
+/**
+ * The tenants whose events a client receives. A client that has read the log up to some revision
+ * can still have missed the earlier events of any other tenant.
+ */
 export interface Coverage {
   /** True if the client receives the events of all tenants. */
   everyTenant?:
     | boolean
     | undefined;
-  /** The covered tenants, without duplicates, if `every_tenant` is false. */
+  /** The tenants whose events the client receives, without duplicates, if `every_tenant` is false. */
   tenantIds?: string[] | undefined;
 }
 
 /** A batch of events, in log order. */
 export interface RevocationBatch {
-  /** The sections of the log that this batch covers. */
+  /** The ranges of log revisions that this batch covers. */
   ranges?:
     | Range[]
     | undefined;
   /**
-   * The watched tenants' events in `ranges`. Events with the same revision are never split across
-   * messages.
+   * All events within `ranges` that concern the tenants that the client is watching. Events with
+   * the same revision are never split across messages.
    */
   events?: RevocationEvent[] | undefined;
 }
 
 /**
- * Keeps the client's position recent in all partitions, including idle ones. It does not renew the
- * client's lease.
+ * Moves the client's log position forward in all partitions, including those without new events for
+ * the client. This message does not extend the time for which the client may use its cache.
  */
 export interface Progress {
-  /** The sections of the log that this message covers. */
+  /** The ranges of log revisions that this message covers. */
   ranges?: Range[] | undefined;
 }
 
 /**
- * Reports that the client may have missed events. Entries that it cached earlier for these
- * partitions must be revalidated within the staleness bound.
+ * Reports that the client may have missed events. The client must not use the sessions that it had
+ * cached for these partitions for longer than the staleness bound without validating them again.
  */
 export interface Reset {
-  /** The revision from which each affected partition continues. */
+  /** The revision from which the client continues to read the log, for each affected partition. */
   at?:
     | Revision[]
     | undefined;
-  /** Why the position could not be resumed. */
+  /** Why the client could not continue from its position in the log. */
   reason?: ResetReason | undefined;
 }
 
@@ -193,7 +199,10 @@ export interface RevocationEvent {
   revision?:
     | Revision
     | undefined;
-  /** Identifies the event across generations of the log. */
+  /**
+   * Identifies the event. Unlike the revision, the id of a revocation stays the same if the
+   * revocation is replayed after a Redis failover.
+   */
   eventId?:
     | string
     | undefined;
@@ -221,15 +230,15 @@ export interface RevocationEvent {
     { $case: "all"; value: AllTarget }
     | undefined;
   /**
-   * For a target of several sessions, the event revokes those whose `issued` revision is below this
-   * one.
+   * Set if the event targets a group of sessions. The event revokes only the sessions that were
+   * created before this log revision, which are those with a lower `issued` revision.
    */
   cutoff?:
     | Revision
     | undefined;
   /**
-   * The affected tenant. Empty for AllTarget, and if a caller with access to all tenants revoked an
-   * unknown session id without naming a tenant.
+   * The affected tenant. It is empty if the event targets all tenants. It is also empty if a caller
+   * with access to all tenants revoked an unknown session id without naming a tenant.
    */
   tenantId?:
     | string
@@ -302,43 +311,55 @@ export interface SyncRevocationsRequest {
   sdkVersion?:
     | string
     | undefined;
-  /** True if any call site accepts cached results older than the staleness bound. */
+  /**
+   * True if the application has opted, for any of its validations, to accept cached results older
+   * than the staleness bound.
+   */
   staleAllowed?:
     | boolean
     | undefined;
-  /** How many results older than the staleness bound the client accepted since its previous Sync. */
+  /**
+   * How many results older than the staleness bound the client accepted since its previous
+   * SyncRevocations call.
+   */
   staleAccepts?: bigint | undefined;
 }
 
 /** The events that the client has missed, and the newest revision of each partition. */
 export interface SyncRevocationsResponse {
-  /** The sections of the log that this response covers. */
+  /** The ranges of log revisions that this response covers. */
   ranges?:
     | Range[]
     | undefined;
   /**
-   * The events in `ranges`, at most 1,000. If there are more, `ranges` end below `heads`, and the
-   * client should call again.
+   * The events in `ranges`, at most 1,000. If more events remain, the ranges stop short of the
+   * newest revisions in `heads`, and the client should call again.
    */
   events?:
     | RevocationEvent[]
     | undefined;
   /**
    * Each partition's newest revision, read after the request arrived. A partition that could not be
-   * read is omitted, and its lease is not renewed.
+   * read is omitted, and the client must not renew its cache lease for that partition.
    */
   heads?:
     | Revision[]
     | undefined;
-  /** The partitions whose position could not be resumed. Apply these before `ranges`. */
+  /**
+   * The partitions in which the client cannot continue from its log position. Apply these before
+   * `ranges`.
+   */
   resets?:
     | Reset[]
     | undefined;
-  /** The staleness bound: how long the renewed lease lasts, counted from when the request was sent. */
+  /**
+   * The staleness bound: how long the client may use its cache after this call, counted from when
+   * it sent the request.
+   */
   maxStaleness?:
     | Duration
     | undefined;
-  /** Identifies the deployment. Send it back with the next position. */
+  /** Identifies the deployment. Send this id in the next request, together with `position`. */
   deploymentId?:
     | string
     | undefined;
@@ -1848,9 +1869,9 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
 /**
  * Delivers the revocation log to clients that cache validations.
  *
- * The log has 16 partitions. A client's position is the last revision that it applied in each, and
- * a partition's head is its newest revision. The staleness bound (L) is the longest time for which
- * a cache may accept a revoked session.
+ * The log has 16 partitions. A revision identifies a point in one partition's log. A client's
+ * position consists of the last revision that it applied in each partition. The staleness bound (L)
+ * is the longest time for which a cache may accept a revoked session.
  */
 export type RevocationServiceService = typeof RevocationServiceService;
 export const RevocationServiceService = {
@@ -1871,10 +1892,10 @@ export const RevocationServiceService = {
     responseDeserialize: (value: Buffer): WatchRevocationsResponse => WatchRevocationsResponse.decode(value),
   },
   /**
-   * Returns the events after the client's position, and each partition's head. The response renews
-   * the client's lease (its permission to use its cache) for the staleness bound, counted from when
-   * the request was sent. Any authority instance can serve this call, with or without an open
-   * stream.
+   * Returns the events that the client has not applied yet, and the newest revision of each
+   * partition. The response renews the client's lease (its permission to use its cache) for the
+   * staleness bound, counted from when the request was sent. Any authority instance can serve this
+   * call, with or without an open stream.
    */
   syncRevocations: {
     path: "/coatcheck.v1.RevocationService/SyncRevocations" as const,
@@ -1897,10 +1918,10 @@ export interface RevocationServiceServer extends UntypedServiceImplementation {
    */
   watchRevocations: handleServerStreamingCall<WatchRevocationsRequest, WatchRevocationsResponse>;
   /**
-   * Returns the events after the client's position, and each partition's head. The response renews
-   * the client's lease (its permission to use its cache) for the staleness bound, counted from when
-   * the request was sent. Any authority instance can serve this call, with or without an open
-   * stream.
+   * Returns the events that the client has not applied yet, and the newest revision of each
+   * partition. The response renews the client's lease (its permission to use its cache) for the
+   * staleness bound, counted from when the request was sent. Any authority instance can serve this
+   * call, with or without an open stream.
    */
   syncRevocations: handleUnaryCall<SyncRevocationsRequest, SyncRevocationsResponse>;
 }
@@ -1921,10 +1942,10 @@ export interface RevocationServiceClient extends Client {
     options?: Partial<CallOptions>,
   ): ClientReadableStream<WatchRevocationsResponse>;
   /**
-   * Returns the events after the client's position, and each partition's head. The response renews
-   * the client's lease (its permission to use its cache) for the staleness bound, counted from when
-   * the request was sent. Any authority instance can serve this call, with or without an open
-   * stream.
+   * Returns the events that the client has not applied yet, and the newest revision of each
+   * partition. The response renews the client's lease (its permission to use its cache) for the
+   * staleness bound, counted from when the request was sent. Any authority instance can serve this
+   * call, with or without an open stream.
    */
   syncRevocations(
     request: SyncRevocationsRequest,

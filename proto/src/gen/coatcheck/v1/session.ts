@@ -10,7 +10,7 @@ import { Timestamp } from "../../google/protobuf/timestamp.js";
 
 /** The state of a session. Only an ACTIVE session can be used. */
 export const SessionState = {
-  /** UNSPECIFIED - Never the state of a session. */
+  /** UNSPECIFIED - No session ever has this state. */
   UNSPECIFIED: 0,
   /** ACTIVE - The session has not ended. */
   ACTIVE: 1,
@@ -58,7 +58,10 @@ export const ValidationOutcome = {
   VALID: 1,
   /** MALFORMED - The token has the wrong format or checksum, so the store was not queried. */
   MALFORMED: 2,
-  /** NOT_FOUND - The session does not exist, belongs to another tenant or audience, or never had this token. */
+  /**
+   * NOT_FOUND - The session does not exist, belongs to another tenant, has a client id that is not in
+   * `audience_client_ids`, or never had this token.
+   */
   NOT_FOUND: 3,
   /** EXPIRED_IDLE - The session was inactive for longer than its idle timeout. */
   EXPIRED_IDLE: 4,
@@ -172,7 +175,10 @@ export namespace InitiatingEntity {
  * immediately, to prevent session fixation.
  */
 export const RotationTrigger = {
-  /** UNSPECIFIED - Rejected, because defaulting to PERIODIC would disable the protection against session fixation. */
+  /**
+   * UNSPECIFIED - The authority rejects a request without a trigger. A default of PERIODIC would keep the old
+   * token valid after a login, and so allow session fixation.
+   */
   UNSPECIFIED: 0,
   /** PERIODIC - A routine rotation. The previous token stays valid for the policy's grace period. */
   PERIODIC: 1,
@@ -229,7 +235,10 @@ export interface Session {
   authenticatedAt?:
     | Timestamp
     | undefined;
-  /** The last recorded activity. It can lag by up to the policy's touch interval. */
+  /**
+   * The last recorded activity. It can be earlier than the latest request by up to the policy's
+   * `touch_interval`.
+   */
   lastSeenAt?:
     | Timestamp
     | undefined;
@@ -298,7 +307,10 @@ export interface Session_AttributesEntry {
   value: string;
 }
 
-/** The user's device, as reported by the login service. Nothing is derived from the gRPC connection. */
+/**
+ * The user's device, as reported by the login service. The authority does not fill in any of these
+ * fields from the gRPC connection.
+ */
 export interface Device {
   /** A stable device identifier, at most 128 bytes. */
   id?:
@@ -320,8 +332,8 @@ export interface Device {
 export interface BindingPolicy {
   /**
    * How to treat a different IP address. Addresses are parsed first: `::ffff:203.0.113.7` equals
-   * 203.0.113.7, and letter case and zone are ignored. An unparsable value is compared as a string
-   * and never equals a valid address.
+   * 203.0.113.7, and letter case and the IPv6 zone id are ignored. An unparsable value is compared
+   * as a string and never equals a valid address.
    */
   ipAddress?:
     | BindingMode

@@ -37,8 +37,9 @@ import {
  * deadline and reports the stage reached in `achieved`. A retry with the same `request_id` waits
  * again.
  *
- * The response's `effective_within` holds whatever fails. It is unset if there is no bound, because
- * a replaced Redis primary could keep serving requests indefinitely.
+ * The time limit in the response's `effective_within` holds even if networks or processes fail.
+ * That field is unset if the Redis configuration allows no limit, that is, if an old primary could
+ * keep serving requests indefinitely after a failover.
  */
 export const Propagation = {
   /** UNSPECIFIED - The same as COMMITTED. */
@@ -50,7 +51,10 @@ export const Propagation = {
    * is never reached without Redis replicas.
    */
   REPLICATED: 2,
-  /** EVERYWHERE - The revocation is on any online Redis replicas, and no cache can still accept the session. */
+  /**
+   * EVERYWHERE - No cache can still accept the session. If Redis has replicas, every online one also has the
+   * revocation.
+   */
   EVERYWHERE: 3,
 } as const;
 
@@ -222,8 +226,9 @@ export interface CreateSessionResponse {
     | string
     | undefined;
   /**
-   * The ids of sessions revoked to enforce the session limit. If the subject was already far above
-   * the limit, the excess is revoked first and reported only in the revocation log.
+   * The ids of sessions revoked to enforce the session limit. If the subject already had far more
+   * sessions than the limit allows, the authority first revokes the excess in separate steps. Those
+   * sessions appear in the revocation log, but not in this list.
    */
   evicted?:
     | string[]
@@ -312,23 +317,24 @@ export interface ValidateSessionRequest {
     | Requirements
     | undefined;
   /**
-   * Requires a result at least as recent as this revision. Otherwise the call fails with
-   * UNAVAILABLE and the reason BEHIND.
+   * Requires a result that reflects all changes up to this log revision. If the authority cannot
+   * provide one, the call fails with UNAVAILABLE and the reason BEHIND.
    */
   minRevision?:
     | Revision
     | undefined;
   /**
-   * Checks a session by id instead of by token, and requires TOUCH_MODE_PEEK. The outcome is
-   * ROTATED if the session is active but its token family has changed or is unknown. Other outcomes
-   * are as for a token.
+   * Checks a session by id instead of by token, and requires TOUCH_MODE_PEEK. For an active
+   * session, the outcome is ROTATED if the request's `token_family` is out of date (after a
+   * non-periodic rotation) or the session has no `token_family`. The other outcomes mean the same
+   * as when a token is validated.
    */
   followed?:
     | FollowedSession
     | undefined;
   /**
-   * Replaces `tenant_id` if the caller does not know the tenant, at the cost of one extra store
-   * read. It is not allowed with `followed` or in a batch.
+   * Set this instead of `tenant_id` if you do not know the token's tenant. It costs one extra read
+   * from the store. It is not allowed with `followed` or in a batch.
    */
   anyTenant?: AnyTenant | undefined;
 }
@@ -340,22 +346,22 @@ export interface ValidateSessionResponse {
     | ValidationOutcome
     | undefined;
   /**
-   * The session, if the outcome is VALID. It is never set for a `followed` request, because an id
-   * alone must not reveal the session's owner.
+   * The session, if the outcome is VALID. It is never set if the request checks a session by id
+   * (`followed`), because an id alone must not reveal the session's owner.
    */
   session?:
     | Session
     | undefined;
   /**
-   * The log revision at which this result was computed. Do not cache the result if you have applied
-   * a later event that affects the session.
+   * The log revision at which this result was computed. Do not cache the result if your client has
+   * already processed an event for this session with a later revision.
    */
   asOf?:
     | Revision
     | undefined;
   /**
-   * The log revision at which the session was issued. An event with a higher `cutoff` revokes the
-   * session if it targets it.
+   * The log revision at which the session was issued. A bulk revocation event that targets this
+   * session revokes it only if the event's `cutoff` revision is higher than this revision.
    */
   issued?:
     | Revision
@@ -368,8 +374,8 @@ export interface ValidateSessionResponse {
     | Duration
     | undefined;
   /**
-   * True if the token was replaced but is still in its grace period. A PERIODIC rotation with it
-   * returns the current token.
+   * True if the token was replaced but is still in its grace period. A PERIODIC RotateSession call
+   * with such a token returns the session's current token.
    */
   superseded?:
     | boolean
@@ -383,8 +389,8 @@ export interface ValidateSessionResponse {
     | boolean
     | undefined;
   /**
-   * The staleness bound: how long this result may be used without a newer SyncRevocations, counted
-   * from when the request was sent.
+   * The staleness bound: how long the client may use this result, counted from when it sent the
+   * request, unless a later SyncRevocations call extends that time.
    */
   maxStaleness?:
     | Duration
@@ -393,21 +399,25 @@ export interface ValidateSessionResponse {
   ended?:
     | SessionEnd
     | undefined;
-  /** The fields of `binding` that differ from the session's device and are in WARN mode. */
+  /**
+   * The device fields that differ between the request and the session, and that the policy sets to
+   * WARN.
+   */
   bindingWarnings?:
     | string[]
     | undefined;
   /**
-   * The value to send in `FollowedSession`: the revision of the session's last non-periodic
-   * rotation, or else of its creation. Set only if the outcome is VALID, and unset if an older
-   * server version issued the session or token.
+   * The value to send in `FollowedSession` to check this session later without its token. It is the
+   * log revision of the session's last non-periodic token rotation, or of its creation if there was
+   * none. Set only if the outcome is VALID, and unset if an older server version issued the session
+   * or token.
    */
   tokenFamily?:
     | Revision
     | undefined;
   /**
-   * How much longer the session can be recovered. Set only for a `followed` request with the
-   * outcome EXPIRED_IDLE, if recovery is possible.
+   * How much longer the session can be recovered. Set only if the request checks a session by id
+   * (`followed`), the outcome is EXPIRED_IDLE, and recovery is possible.
    */
   recoverableFor?: Duration | undefined;
 }
@@ -476,11 +486,11 @@ export interface ReportRefusalsRequest {
   tenantId?:
     | string
     | undefined;
-  /** The binding mismatches, for at most 64 distinct sessions. */
+  /** The rejections caused by a device mismatch, for at most 64 distinct sessions. */
   items?:
     | ReportRefusalsRequest_Item[]
     | undefined;
-  /** The number of further binding mismatches that did not fit in `items`. */
+  /** The number of further device mismatches that did not fit in `items`. */
   omitted?:
     | number
     | undefined;
@@ -488,7 +498,10 @@ export interface ReportRefusalsRequest {
   counts?: ReportRefusalsRequest_OutcomeCount[] | undefined;
 }
 
-/** The binding mismatches of one session. They are written to the audit trail. */
+/**
+ * The rejections of one session because a request came from a different device (binding
+ * mismatches). These rejections are written to the audit trail.
+ */
 export interface ReportRefusalsRequest_Item {
   /** The session whose token was rejected. */
   sessionId?:
@@ -505,7 +518,10 @@ export interface ReportRefusalsRequest_Item {
   count?:
     | number
     | undefined;
-  /** The enforced fields that differed: any of `ip_address`, `user_agent` and `device_id`. */
+  /**
+   * The device fields that differed and that the policy enforces: any of `ip_address`,
+   * `user_agent` and `device_id`.
+   */
   bindingFields?: string[] | undefined;
 }
 
@@ -579,8 +595,8 @@ export interface SessionUsage {
     | Duration
     | undefined;
   /**
-   * How many times activity was recorded. This is a lower bound on requests, because activity is
-   * recorded at most once per touch interval of the policy.
+   * How many times activity was recorded. The session may have served more requests than this,
+   * because activity is recorded at most once per `touch_interval` of the policy.
    */
   recordedUses?: bigint | undefined;
 }
@@ -680,8 +696,9 @@ export interface UpdateSessionRequest {
     | string
     | undefined;
   /**
-   * Replaces `session_id` so that an older authority rejects the call instead of ignoring the
-   * `tenant_id` and `subject` checks. Requires `tenant_id`.
+   * An alternative to `session_id` that guarantees that `tenant_id` and `subject` are checked. An
+   * older authority without those checks does not know this field, so it rejects the call. Requires
+   * `tenant_id`.
    */
   ownedSessionId?: string | undefined;
 }
@@ -693,7 +710,10 @@ export interface UpdateSessionRequest_SetEntry {
 
 /** The updated session. */
 export interface UpdateSessionResponse {
-  /** The session after the update. An update that changes no attribute leaves it as it was. */
+  /**
+   * The session after the update. If the update changes no attribute, the session is returned
+   * unchanged.
+   */
   session?:
     | Session
     | undefined;
@@ -739,8 +759,8 @@ export interface RotateSessionRequest {
     | string
     | undefined;
   /**
-   * The policy of the session that `bind_subject` creates. It defaults to the `login_policy` of the
-   * anonymous session's policy, or else to that policy itself.
+   * The policy of the session that `bind_subject` creates. By default, the new session keeps the
+   * anonymous session's policy, unless that policy names another one in `login_policy`.
    */
   policy?:
     | string
@@ -783,7 +803,7 @@ export interface RotateSessionResponse {
     | undefined;
   /**
    * The revision of the CHANGED event, or of the REVOKED event if token reuse was detected. With
-   * `bind_subject`, it is the revision of the new session.
+   * `bind_subject`, it is the log revision at which the new session was created.
    */
   revision?:
     | Revision
@@ -808,8 +828,9 @@ export interface RevokeSessionRequest {
     { $case: "token"; value: string }
     | //
     /**
-     * Replaces `session_id` so that an older authority rejects the call instead of ignoring the
-     * `tenant_id` and `subject` checks. Requires `tenant_id`.
+     * An alternative to `session_id` that guarantees that `tenant_id` and `subject` are checked. An
+     * older authority without those checks does not know this field, so it rejects the call.
+     * Requires `tenant_id`.
      */
     { $case: "ownedSessionId"; value: string }
     | undefined;
@@ -829,7 +850,7 @@ export interface RevokeSessionRequest {
   reasonUser?:
     | string
     | undefined;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation?:
     | Propagation
     | undefined;
@@ -851,25 +872,28 @@ export interface RevokeSessionRequest {
 /** The result of the revocation. */
 export interface RevokeSessionResponse {
   /**
-   * True if the session exists and passed the ownership checks. An unknown token is not found and
-   * revokes nothing.
+   * True if the session exists and passed the ownership checks. For an unknown token, this field is
+   * false and nothing is revoked.
    */
   found?:
     | boolean
     | undefined;
-  /** True if the session had already been revoked, at `revision`. */
+  /**
+   * True if the session had already been revoked. `revision` then refers to that earlier
+   * revocation.
+   */
   alreadyRevoked?:
     | boolean
     | undefined;
   /**
-   * The revision of the REVOKED event. If the store has no record of the session, it is that of a
-   * CHANGED event, which makes caches drop any remaining copy. Such calls are rate-limited
-   * (RATE_LIMITED).
+   * The revision of the REVOKED event. If the store has no record of the session, the authority
+   * writes a CHANGED event instead, so that caches drop any remaining copy, and returns that
+   * event's revision. Calls for unknown sessions are rate-limited (RATE_LIMITED).
    */
   revision?:
     | Revision
     | undefined;
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved?:
     | Propagation
     | undefined;
@@ -878,8 +902,8 @@ export interface RevokeSessionResponse {
     | Duration
     | undefined;
   /**
-   * If the requested session had been recovered, the id of its successor, which was revoked
-   * instead, at `revision`.
+   * Set if RecoverSession had already replaced the requested session with a new one. The call then
+   * revokes the new session, and this field and `revision` refer to it.
    */
   recoveredSessionId?: string | undefined;
 }
@@ -919,7 +943,7 @@ export interface RevokeSubjectSessionsRequest {
   reasonUser?:
     | string
     | undefined;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation?:
     | Propagation
     | undefined;
@@ -937,7 +961,7 @@ export interface RevokeSubjectSessionsResponse {
   revision?:
     | Revision
     | undefined;
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved?:
     | Propagation
     | undefined;
@@ -982,7 +1006,7 @@ export interface RevokeTenantSessionsRequest {
   reasonUser?:
     | string
     | undefined;
-  /** The propagation stage to wait for. */
+  /** How far the revocation should spread before the call returns. */
   propagation?:
     | Propagation
     | undefined;
@@ -1000,7 +1024,7 @@ export interface RevokeTenantSessionsResponse {
   revisions?:
     | Revision[]
     | undefined;
-  /** The propagation stage that was confirmed. */
+  /** How far the revocation was confirmed to have spread. */
   achieved?:
     | Propagation
     | undefined;
@@ -1009,8 +1033,8 @@ export interface RevokeTenantSessionsResponse {
     | Duration
     | undefined;
   /**
-   * True if a dry run extrapolated `matched_estimate` from a sample. An estimate of 0 then means
-   * few or none.
+   * True if a dry run extrapolated `matched_estimate` from a sample. A sampled estimate of 0 does
+   * not prove that no session matches.
    */
   sampled?: boolean | undefined;
 }
@@ -1040,16 +1064,16 @@ export interface RecoverSessionRequest {
 export interface RecoverSessionResponse {
   /**
    * VALID if the session was recovered, or else why not. Reusing a recovery token within 30 s
-   * returns ROTATED. Later reuse suggests theft: it returns REVOKED and revokes the recovered
-   * session with TOKEN_REUSE.
+   * returns ROTATED. Reusing it after more than 30 s suggests theft, so the authority revokes the
+   * recovered session with the reason TOKEN_REUSE and returns REVOKED.
    */
   outcome?:
     | ValidationOutcome
     | undefined;
   /**
-   * The new session, if the outcome is VALID. The user has not authenticated again, so it inherits
-   * `created_at`, `authenticated_at` and `absolute_expires_at` along with the attributes.
-   * `replaces_session_id` identifies the old session.
+   * The new session, if the outcome is VALID. Because the user has not authenticated again, the new
+   * session inherits `created_at`, `authenticated_at` and `absolute_expires_at` along with the
+   * attributes. `replaces_session_id` identifies the old session.
    */
   session?:
     | Session
@@ -1124,7 +1148,10 @@ export interface ImportResult {
   outcome?:
     | ImportOutcome
     | undefined;
-  /** The Coatcheck session id. Set for IMPORTED and PRESENT, and sometimes for ENDED. */
+  /**
+   * The Coatcheck session id. It is always set if the outcome is IMPORTED or PRESENT, and can be
+   * set if the outcome is ENDED.
+   */
   sessionId?:
     | string
     | undefined;
@@ -1133,8 +1160,8 @@ export interface ImportResult {
     | Status
     | undefined;
   /**
-   * For IMPORTED and MISSING, true if the policy would expire the idle session sooner than the
-   * source store.
+   * True if, without further activity, the session expires sooner under the Coatcheck policy than
+   * it would have in the source store. Set only for the outcomes IMPORTED and MISSING.
    */
   shortened?: boolean | undefined;
 }
@@ -1163,8 +1190,9 @@ export interface ExchangeSessionRequest {
 export interface ExchangeSessionResponse {
   /**
    * The rotation result, which contains the token. All exchanges within the policy's rotation grace
-   * period return the same token. For 30 s after that the outcome is ROTATED. A later exchange
-   * suggests theft and revokes the session with TOKEN_REUSE.
+   * period return the same token. In the 30 s after the grace period, an exchange returns the
+   * outcome ROTATED. An exchange after that suggests theft, so the authority revokes the session
+   * with the reason TOKEN_REUSE.
    */
   rotation?:
     | RotateSessionResponse
@@ -6280,10 +6308,10 @@ export const RevokeImportedSessionResponse: MessageFns<RevokeImportedSessionResp
  * including its token. An empty id disables this.
  *
  * When a request identifies a session by id or token, `tenant_id` and `subject` are ownership
- * checks. If either does not match, the session is treated as nonexistent, even on a retry. Session
- * ids are not secret, and without these checks a call can reach any session in the caller's
- * tenants, so send both whenever you can. `subject` requires `tenant_id`, and an explicitly empty
- * `subject` matches only anonymous sessions.
+ * checks. If either field does not match the session, the session is treated as nonexistent, even
+ * on a retry. Send both fields whenever you can. Session ids are not secret, and without these
+ * checks a call can reach any session in the caller's tenants. `subject` requires `tenant_id`, and
+ * an explicitly empty `subject` matches only anonymous sessions.
  *
  * In every request, a tenant id is at most 128 bytes and a subject at most 256 bytes.
  */
@@ -6432,8 +6460,8 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): RevokeTenantSessionsResponse => RevokeTenantSessionsResponse.decode(value),
   },
   /**
-   * Continues an idle-expired session as a new session. It works once, within the policy's recovery
-   * window.
+   * Continues an idle-expired session as a new session. A session can be recovered only once, and
+   * only within its policy's recovery window.
    */
   recoverSession: {
     path: "/coatcheck.v1.SessionService/RecoverSession" as const,
@@ -6462,8 +6490,9 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): ImportSessionsResponse => ImportSessionsResponse.decode(value),
   },
   /**
-   * Exchanges a session's id from the source store for its first Coatcheck token. This is a
-   * PERIODIC rotation in which that id acts as the presented token.
+   * Returns the first Coatcheck token of an imported session, in exchange for the id that the
+   * session had in the source store. The call behaves like a PERIODIC token rotation, with the
+   * source store's id in place of the old token.
    */
   exchangeSession: {
     path: "/coatcheck.v1.SessionService/ExchangeSession" as const,
@@ -6477,8 +6506,9 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): ExchangeSessionResponse => ExchangeSessionResponse.decode(value),
   },
   /**
-   * Forwards a logout from the source store. It revokes the session imported under that id, whether
-   * or not it was exchanged. If none was imported yet, it blocks the import for one hour.
+   * Applies a logout that happened in the source store during a migration. It revokes the imported
+   * session with the given source id, even if that session has no Coatcheck token yet. If the
+   * session has not been imported yet, the call prevents its import for one hour.
    */
   revokeImportedSession: {
     path: "/coatcheck.v1.SessionService/RevokeImportedSession" as const,
@@ -6525,8 +6555,8 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
   /** Revokes all or some of a tenant's sessions. */
   revokeTenantSessions: handleUnaryCall<RevokeTenantSessionsRequest, RevokeTenantSessionsResponse>;
   /**
-   * Continues an idle-expired session as a new session. It works once, within the policy's recovery
-   * window.
+   * Continues an idle-expired session as a new session. A session can be recovered only once, and
+   * only within its policy's recovery window.
    */
   recoverSession: handleUnaryCall<RecoverSessionRequest, RecoverSessionResponse>;
   /**
@@ -6535,13 +6565,15 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
    */
   importSessions: handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
   /**
-   * Exchanges a session's id from the source store for its first Coatcheck token. This is a
-   * PERIODIC rotation in which that id acts as the presented token.
+   * Returns the first Coatcheck token of an imported session, in exchange for the id that the
+   * session had in the source store. The call behaves like a PERIODIC token rotation, with the
+   * source store's id in place of the old token.
    */
   exchangeSession: handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
   /**
-   * Forwards a logout from the source store. It revokes the session imported under that id, whether
-   * or not it was exchanged. If none was imported yet, it blocks the import for one hour.
+   * Applies a logout that happened in the source store during a migration. It revokes the imported
+   * session with the given source id, even if that session has no Coatcheck token yet. If the
+   * session has not been imported yet, the call prevents its import for one hour.
    */
   revokeImportedSession: handleUnaryCall<RevokeImportedSessionRequest, RevokeImportedSessionResponse>;
 }
@@ -6746,8 +6778,8 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: RevokeTenantSessionsResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Continues an idle-expired session as a new session. It works once, within the policy's recovery
-   * window.
+   * Continues an idle-expired session as a new session. A session can be recovered only once, and
+   * only within its policy's recovery window.
    */
   recoverSession(
     request: RecoverSessionRequest,
@@ -6784,8 +6816,9 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: ImportSessionsResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Exchanges a session's id from the source store for its first Coatcheck token. This is a
-   * PERIODIC rotation in which that id acts as the presented token.
+   * Returns the first Coatcheck token of an imported session, in exchange for the id that the
+   * session had in the source store. The call behaves like a PERIODIC token rotation, with the
+   * source store's id in place of the old token.
    */
   exchangeSession(
     request: ExchangeSessionRequest,
@@ -6803,8 +6836,9 @@ export interface SessionServiceClient extends Client {
     callback: (error: ServiceError | null, response: ExchangeSessionResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Forwards a logout from the source store. It revokes the session imported under that id, whether
-   * or not it was exchanged. If none was imported yet, it blocks the import for one hour.
+   * Applies a logout that happened in the source store during a migration. It revokes the imported
+   * session with the given source id, even if that session has no Coatcheck token yet. If the
+   * session has not been imported yet, the call prevents its import for one hour.
    */
   revokeImportedSession(
     request: RevokeImportedSessionRequest,
