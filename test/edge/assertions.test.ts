@@ -100,7 +100,9 @@ describe("a signed assertion from the edge (S-63)", () => {
       clock.shiftMs += BOUND_MS;
       return (await verdict(ask("orders", token))) === "503 unavailable";
     });
-    expect(complaints).toContainEqual(expect.stringContaining("the validation may not be cached"));
+    expect(complaints).toContainEqual(
+      expect.stringContaining("validation result is not cacheable"),
+    );
     expect(await verdict(ask("user", token))).toBe("200 ada");
   });
 
