@@ -152,14 +152,14 @@ describe("the error for an invalid field", () => {
   it.each<[Partial<CreateSessionRequest>, string]>([
     [
       { tenantId: "" },
-      "tenant_id: it must be 1 to 128 bytes of UTF-8 without control characters, but it is empty; set a value",
+      'Invalid field "tenant_id": it must be 1 to 128 bytes of UTF-8 without control characters, but it is empty; set a value',
     ],
     [{ subject: "a\nb" }, "but it contains control characters or invalid UTF-8; remove them"],
     [
       { requestId: "é" },
       "printable ASCII characters, but it contains other characters; remove them",
     ],
-    [{ aal: 4 }, "aal: it must be from 0 to 3, but it is 4; correct the request before retrying"],
+    [{ aal: 4 }, '"aal": it must be from 0 to 3, but it is 4; correct the request before retrying'],
     [
       { amr: Array.from({ length: 17 }, () => "pwd") },
       "at most 16 items, but it has 17; send fewer",
