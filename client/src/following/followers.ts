@@ -208,9 +208,8 @@ export class Followers {
       if (!partitions.has(partition)) continue;
       outdate(follower);
       follower.minRevision = this.#options.partitions()[partition]?.applied;
-      // The reset may have hidden a rotation, so the recorded kind of rotation is no longer
-      // reliable.
-      follower.rotation = "none";
+      // The reset may have hidden a defensive rotation. Assume one until the token is confirmed.
+      follower.rotation = "defensive";
       if (!follower.isAfterReset) this.#checkIn(follower, randomness.fraction() * boundMs);
       follower.isAfterReset = true;
     }
@@ -271,7 +270,7 @@ export class Followers {
       const { sentAt: at, facts } = grounds;
       follower.authorityTime = { ms: deadlineMs(session) - facts.validForMs, at };
     }
-    // The token is still valid after the event, so that rotation must have issued this very token.
+    // The token is still valid, so no defensive rotation has replaced it.
     if (follower.rotation === "defensive") follower.rotation = "none";
     // Only a periodic rotation gives the old token a grace period.
     if (superseded && follower.rotation === "none") follower.rotation = "periodic";

@@ -27,7 +27,7 @@ function living(sequence: number): ReturnType<typeof yes> {
 }
 
 describe("follow", () => {
-  it("aborts when the session is revoked, and says why", async () => {
+  it("aborts with the reason when the session is revoked", async () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
@@ -40,7 +40,7 @@ describe("follow", () => {
     expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "revoked" });
   });
 
-  it("aborts when a recheck after a reset says no", async () => {
+  it("aborts if the recheck after a reset finds the session revoked", async () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
@@ -56,13 +56,13 @@ describe("follow", () => {
     expect(signal.aborted).toBe(true);
   });
 
-  it("goes on through a periodic rotation, which the session survives", async () => {
+  it("stays open across a periodic rotation", async () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
     await bench.clock.advanceAsync(0);
     bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
-    // An update makes it ask again, after the followed token's grace.
+    // An update triggers a recheck after the followed token's grace period.
     bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed" }));
     await bench.clock.advanceAsync(0);
     bench.transport.lastValidation.reply.resolve(rotated(2));
@@ -71,7 +71,7 @@ describe("follow", () => {
     expect(signal.aborted).toBe(false);
   });
 
-  it("ends with a LOGIN rotation, also where a periodic one came before", async () => {
+  it("aborts on a LOGIN rotation, even after a periodic one", async () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
@@ -79,7 +79,7 @@ describe("follow", () => {
     bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
     bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed", trigger: "login" }));
     await bench.clock.advanceAsync(0);
-    // A periodic rotation during the question does not make the old token the session's again.
+    // A periodic rotation during the recheck does not make the old token valid again.
     bench.transport.say(batch(2, 3, { ...ended(3), kind: "changed", trigger: "periodic" }));
     bench.transport.lastValidation.reply.resolve(rotated(3));
     await bench.clock.advanceAsync(0);
@@ -87,7 +87,7 @@ describe("follow", () => {
     expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "rotated" });
   });
 
-  it("ends after a reset where its token was rotated: by what, nobody heard", async () => {
+  it("aborts after a reset if the token was rotated for an unknown reason", async () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
@@ -101,10 +101,24 @@ describe("follow", () => {
     expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "rotated" });
   });
 
-  it("goes on with the successor it was given, whatever made it", async () => {
+  it("aborts if a reset may have hidden a rotation, even if a periodic one follows", async () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
-    // The event of the rotation that made this token arrives while it is being asked.
+    bench.transport.lastValidation.reply.resolve(yes());
+    await bench.clock.advanceAsync(0);
+    bench.transport.say(batch(3, 4));
+    bench.transport.say(batch(4, 5, { ...ended(5), kind: "changed", trigger: "periodic" }));
+    await bench.clock.advanceAsync(L_MS);
+    bench.transport.lastValidation.reply.resolve(rotated(5));
+    await bench.clock.advanceAsync(0);
+
+    expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "rotated" });
+  });
+
+  it("stays open if the rotation event is the one that issued its token", async () => {
+    await using bench = await createBench();
+    const { signal } = bench.client.follow(TOKEN);
+    // The event of the rotation that issued this token arrives during the first validation.
     bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "login" }));
     bench.transport.lastValidation.reply.resolve(yes({ asOf: rev(1, 1, PARTITION) }));
     await bench.clock.advanceAsync(0);
@@ -130,14 +144,14 @@ describe("follow", () => {
     expect(bench.client.status().followers).toBe(0);
   });
 
-  it("aborts at once for what cannot be a token", async () => {
+  it("aborts immediately for a malformed token", async () => {
     await using bench = await createBench();
 
     expect(bench.client.follow("x").signal.reason).toMatchObject({ outcome: "malformed" });
     expect(bench.client.follow(undefined).signal.reason).toMatchObject({ outcome: "no-token" });
   });
 
-  it("asks about the token family, which outlives the token, and goes on", async () => {
+  it("rechecks by token family, which survives periodic rotations", async () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes({ tokenFamily: FAMILY }));
@@ -158,7 +172,7 @@ describe("follow", () => {
     expect(bench.client.status().entries).toBe(0);
   });
 
-  it("ends where neither the family nor the token is the session's any more", async () => {
+  it("aborts if neither the token family nor the token is current", async () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes({ tokenFamily: FAMILY }));
@@ -175,7 +189,7 @@ describe("follow", () => {
     expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "rotated" });
   });
 
-  it("reads again when the deadline that it read is over, by no clock of its own", async () => {
+  it("reads the session again at its deadline, measured in the authority's time", async () => {
     await using bench = await createBench();
     bench.clock.stepWall(-3_600_000);
     const authorityMs = 1_800_000_000_000;
@@ -185,7 +199,7 @@ describe("follow", () => {
     const idle = session({ ...told, idleExpiresAtMs: authorityMs + 600_000 });
     bench.transport.lastValidation.reply.resolve(yes({ session: idle, validForMs: 600_000 }));
     await bench.clock.advanceAsync(200_000);
-    // It was used since, so its idle deadline is later.
+    // The session has been used since, so its idle deadline is later.
     bench.transport.stored = session({ ...told, idleExpiresAtMs: authorityMs + 700_000 });
     bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
     bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed" }));
@@ -202,7 +216,7 @@ describe("follow", () => {
     expect(signal.aborted).toBe(false);
   });
 
-  it("takes no time from an answer that brings no session", async () => {
+  it("does not derive the authority's time from a response without session data", async () => {
     await using bench = await createBench();
     const authorityMs = 1_800_000_000_000;
     const told = { sessionId: SESSION_ID, absoluteExpiresAtMs: authorityMs + 3_600_000 };
@@ -214,11 +228,11 @@ describe("follow", () => {
     bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
     bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed" }));
     await bench.clock.advanceAsync(0);
-    // Used since: what is left is more than the deadline that it was shown.
+    // The session has been used since, so it outlives the deadline that the client knows.
     const inFamily = { asOf: rev(2, 1, PARTITION), session: undefined, validForMs: 600_000 };
     bench.transport.lastValidation.reply.resolve(yes({ ...inFamily, tokenFamily: FAMILY }));
     await bench.clock.advanceAsync(0);
-    // Another replica, of before: it knows no families.
+    // An older authority instance responds, which does not support token families.
     bench.transport.stored = session({ ...told, idleExpiresAtMs: authorityMs + 800_000 });
     bench.transport.say(batch(2, 3, { ...ended(3), kind: "changed" }));
     await bench.clock.advanceAsync(0);
@@ -234,7 +248,7 @@ describe("follow", () => {
     expect(bench.transport.validations.length).toBeGreaterThan(asked);
   });
 
-  it("reads once, and not for each connection and try, where the service may not", async () => {
+  it("does not call GetSession again after permission was denied", async () => {
     await using bench = await createBench();
     bench.transport.stored = failed("caller-not-allowed");
     const { signal } = bench.client.follow(TOKEN);
