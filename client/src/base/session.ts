@@ -229,8 +229,8 @@ export interface ValidationReply {
    */
   readonly tokenFamily?: Revision | undefined;
   /**
-   * How much longer the session can be recovered, in milliseconds. It is set only if a session that
-   * was checked by id, as `follow` does, has expired through inactivity.
+   * How much longer the session can be recovered, in milliseconds. It is set only if the session has
+   * expired through inactivity and the request identified it by id instead of by token.
    */
   readonly recoverableForMs?: number | undefined;
   /** When and why the session ended, if it has. */

@@ -68,7 +68,7 @@ const definitions = {
     max: 60_000,
     unit: "The time that a client may take to send a whole request, or to read the next 64 kB of a response",
     meaning:
-      "The HTTP/2 stream is reset, which gRPC reports as `RESOURCE_EXHAUSTED`. On a watch stream, the time limit is the staleness bound instead",
+      "The HTTP/2 stream is reset, which gRPC reports as `RESOURCE_EXHAUSTED`. A watch stream is not subject to this limit, and is closed if its client reads nothing within the staleness bound",
   },
   heldBytesPerConnectionMax: {
     default: 16 * MIB,
@@ -114,7 +114,7 @@ const definitions = {
     ...off,
     default: 1000,
     max: 60_000,
-    unit: "The delay of the event loop, if it lasts for at least half a second",
+    unit: "Event-loop lag that is sustained for at least half a second",
     meaning:
       "[Load shedding](#load-shedding) refuses calls with `OVERLOADED`, starting at half the limit. `SyncRevocations` calls and revocations are exempt",
   },
@@ -199,7 +199,7 @@ const definitions = {
     ...perCaller,
     default: 1000,
     max: 100_000_000,
-    unit: "Revocations by one caller that find nothing to revoke, per window. Revocations of a subject that has no sessions and revocations of an unknown session have separate counters",
+    unit: "One caller's revocation requests that match no session, per window. Requests by subject and requests by session are counted separately",
     meaning:
       "Further revocations that find nothing fail with `RATE_LIMITED`. They are limited because each one still adds an event to the revocation log and so displaces an older event. Existing sessions can still be revoked",
   },

@@ -84,7 +84,7 @@ function refuseTooManyTokens(text: string): void {
     }
     count += 1;
     if (count > TOKENS_MAX) {
-      const kinds = "keys, values, punctuation, spaces and line ends";
+      const kinds = "each key, value, punctuation mark, run of spaces and line end counts as one";
       throw new YamlFault(offset, `exceeds the limit of ${TOKENS_MAX} tokens (${kinds})`);
     }
     offset += source.length;

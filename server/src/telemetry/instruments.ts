@@ -389,7 +389,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{pull}",
     labels: ["result"],
     meaning:
-      "Reads with which this instance checks the revocation log for new events, by result: `ok` or `failed`",
+      "Times that this instance polled the revocation log for new events, by result: `ok` or `failed`",
     read: ({ pulls }) => each(pulls),
   },
   {

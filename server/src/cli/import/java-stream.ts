@@ -254,7 +254,8 @@ class JavaStream {
 
   #spend(steps: number): void {
     this.#steps += steps;
-    if (this.#steps > STEPS_MAX) throw new DecodeError(`has more than ${STEPS_MAX} Java values`);
+    if (this.#steps > STEPS_MAX)
+      throw new DecodeError(`has more than ${STEPS_MAX} values in its serialized Java data`);
   }
 }
 

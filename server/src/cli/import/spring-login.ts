@@ -92,7 +92,9 @@ export function springLogin(fields: Fields, rules: LoginRules): Login {
     throw new UnreadableError(`a user is logged in, but ${path ?? "the principal"} has no name`);
   }
   if (path === INDEX_NAME && subject !== (knownName(token) ?? subject)) {
-    throw new UnreadableError("PRINCIPAL_NAME_INDEX_NAME is not the user who is logged in");
+    throw new UnreadableError(
+      "the name in the attribute PRINCIPAL_NAME_INDEX_NAME differs from that of the logged-in user",
+    );
   }
   return { subject, actor: actorOf(fields, token, rules) };
 }

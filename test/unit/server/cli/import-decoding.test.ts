@@ -57,7 +57,11 @@ describe("a serialized Java value", () => {
     ["a reference to nothing", "71007e0005", "damaged"],
     ["a class that extends itself", `73${classNamed("A")}71007e0000`, "damaged"],
     ["a byte array longer than the stream", `75${classNamed("[B")}707fffffff`, "damaged"],
-    ["two billion elements", `${ARRAY}7fffffff`, "more than 1000000 Java values"],
+    [
+      "two billion elements",
+      `${ARRAY}7fffffff`,
+      "more than 1000000 values in its serialized Java data",
+    ],
     [
       "deep nesting",
       `${ARRAY}00000001${`${SAME_ARRAY_CLASS}00000001`.repeat(300)}70`,
@@ -66,7 +70,7 @@ describe("a serialized Java value", () => {
     [
       "many objects with a long class hierarchy",
       `${ARRAY}${hex(10_001, 4)}73${classNamed("A").repeat(200)}70${"7371007e0002".repeat(10_000)}`,
-      "more than 1000000 Java values",
+      "more than 1000000 values in its serialized Java data",
     ],
   ])("is refused if it has %s", (_name, stream, reason) => {
     expect(() => java(stream).get("v")).toThrow(reason);

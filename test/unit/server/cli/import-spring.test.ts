@@ -132,7 +132,7 @@ describe("the import of a recorded Spring session", () => {
 
   it.each([
     ["switch user", "creationTime", "the session is an impersonation"],
-    ["index name of another user", INDEX_NAME, "is not the user who is logged in"],
+    ["index name of another user", INDEX_NAME, "differs from that of the logged-in user"],
     ["oidc", `${PRINCIPAL}.email`, "a user is logged in, but"],
   ])("refuses %s with --map subject=%s", (scenario, subject, reason) => {
     for (const record of recordsOf(scenario)) {

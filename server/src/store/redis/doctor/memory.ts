@@ -107,7 +107,7 @@ export async function inspectTimesToLive(
   const keys = `${isAll ? "" : "the first "}${looked} keys that should expire`;
   const [first] = lasting;
   return first === undefined
-    ? ok("ttl", `no TTL is missing on ${keys}`)
+    ? ok("ttl", `checked ${keys}, and each has a TTL`)
     : warn(
         "ttl",
         `the TTL is missing on ${lasting.length} of ${keys}, such as ${first}, so they may ` +

@@ -30,7 +30,7 @@ export class UnprovenError extends StoreUnavailableError {
     const cause =
       code === "TIMEOUT"
         ? "its replication state could not be read in time"
-        : "too few Redis replicas have confirmed that they follow it";
+        : "too few Redis replicas have confirmed that they still replicate from this primary";
     super(
       `Cannot ${attempt}: the Redis primary may have been replaced, because ${cause} (${code})`,
       "unknown",
