@@ -41,7 +41,7 @@ const RESOLUTION_INTERVAL_MS = 1_000;
 const RECONNECT_BACKOFF_MIN_MS = 100;
 const RECONNECT_BACKOFF_MAX_MS = 500;
 /** Large enough for a page of 500 sessions with 8 KiB of attributes each. */
-const RECEIVE_BYTES_MAX = 8 * 1024 * 1024;
+export const RECEIVE_BYTES_MAX = 8 * 1024 * 1024;
 
 const ROUND_ROBIN = JSON.stringify({ loadBalancingConfig: [{ round_robin: {} }] });
 

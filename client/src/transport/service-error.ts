@@ -12,6 +12,7 @@ import {
   type ConnectionFailure,
   type FailureReason,
 } from "../base/errors.js";
+import { RECEIVE_BYTES_MAX } from "./channel-options.js";
 import { fromDuration } from "./wire-values.js";
 
 /**
@@ -69,6 +70,9 @@ const CODES: ReadonlyMap<Code, { reason: FailureReason; applied: "no" | "unknown
   [Code.RESOURCE_EXHAUSTED, { reason: "overloaded", applied: "unknown" }],
 ]);
 
+/** The grpc-js message for an oversized request or response. */
+const TOO_LARGE = /^Received message larger than max \((\d+) vs (\d+)\)/;
+
 const DOMAIN = "coatcheck";
 const TYPE_PREFIX = "type.googleapis.com/";
 
@@ -86,7 +90,34 @@ export function fromServiceError(method: string, error: ServiceError): SessionAu
   const details = detailsOf(() =>
     trailer instanceof Buffer ? Status.decode(trailer).details : [],
   );
-  return fromFailure(method, error, details);
+  return fromOversizedRequest(method, error) ?? fromFailure(method, error, details);
+}
+
+/**
+ * grpc-js rejects an oversized request with RESOURCE_EXHAUSTED before the authority sees it. That
+ * status otherwise means overload, but no retry of this request can succeed.
+ */
+function fromOversizedRequest(
+  method: string,
+  { code, details }: ServiceError,
+): SessionAuthorityError | undefined {
+  if (code !== Code.RESOURCE_EXHAUSTED) return undefined;
+  const [, bytes, bytesMax] = TOO_LARGE.exec(details) ?? [];
+  // The client's own limit is above any that the authority can have, and applies to responses.
+  if (bytes === undefined || bytesMax === undefined || Number(bytesMax) === RECEIVE_BYTES_MAX) {
+    return undefined;
+  }
+  return new SessionAuthorityError({
+    reason: "invalid-field",
+    applied: "no",
+    message:
+      `${method} failed: the request has ${bytes} bytes, but the authority accepts at most ` +
+      `${bytesMax} (receive_bytes_max); send less data, such as smaller attributes`,
+    metadata: new Map([
+      ["field", "request"],
+      ["bound", `at most ${bytesMax} bytes`],
+    ]),
+  });
 }
 
 /**

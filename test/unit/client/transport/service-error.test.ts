@@ -107,6 +107,16 @@ describe("a failed call", () => {
       retryAfterMs: 1_500,
     });
   });
+
+  it("may have been applied if the response was too large for the client", () => {
+    const error = Object.assign(new Error(), {
+      code: Code.RESOURCE_EXHAUSTED,
+      details: "Received message larger than max (9000000 vs 8388608)",
+      metadata: new Metadata(),
+    });
+
+    expect(fromServiceError("M", error).applied).toBe("unknown");
+  });
 });
 
 /**
