@@ -11,7 +11,8 @@
 export const CONNECTION_FAILURES = {
   "connection-refused": "nothing listens at the authority's address",
   "no-route": "there is no network route to the authority's address",
-  "name-unknown": "the authority's host name could not be resolved",
+  "name-unknown":
+    "the authority's host name could not be resolved; the target must be host:port, without https://",
   "address-invalid": "the authority's address could not be parsed; use host:port",
   "connect-timeout": "connecting to the authority timed out",
   "connection-closed":
@@ -29,7 +30,7 @@ export const CONNECTION_FAILURES = {
   "not-tls": "the peer does not speak TLS",
   "not-http2": "the server does not speak HTTP/2, or it requires TLS",
   "connection-failed": "no connection to the authority could be established",
-} as const;
+};
 
 /** The cause of a connection failure: a key of `CONNECTION_FAILURES`. */
 export type ConnectionFailure = keyof typeof CONNECTION_FAILURES;
