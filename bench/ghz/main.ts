@@ -8,7 +8,7 @@ import { runCommand } from "../core/command.js";
 import { TENANT } from "../core/seed.js";
 import { formatNumber } from "../report/format.js";
 import { bySecond, latencyOf } from "./latencies.js";
-import type { GhzReport } from "./program.js";
+import { type GhzReport, installedGhz } from "./program.js";
 import { runLoad } from "./run-load.js";
 import { seedLoad } from "./seed-load.js";
 import { LOAD_NAMES } from "./workloads.js";
@@ -85,7 +85,7 @@ await runCommand(async () => {
     console.log(
       `Created the sessions. Next, use "run ${load}" with the same options to send the load and check the results.\nTo run ghz without that check:`,
     );
-    for (const path of paths) console.log(`  ghz --config ${path}`);
+    for (const path of paths) console.log(`  ${installedGhz() ?? "ghz"} --config ${path}`);
     return true;
   }
 

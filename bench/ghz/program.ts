@@ -30,10 +30,15 @@ let program: string | undefined;
 
 /** Finds ghz, or builds it with Go. Throws with instructions if neither is installed. */
 export function findGhz(): string {
-  program ??=
-    ["ghz", `${INSTALL_FOLDER}/ghz`].find((path) => spawnSync(path, ["--version"]).status === 0) ??
-    install();
+  program ??= installedGhz() ?? install();
   return program;
+}
+
+/** Returns the command for ghz if it is on the PATH or was built earlier. */
+export function installedGhz(): string | undefined {
+  return ["ghz", `${INSTALL_FOLDER}/ghz`].find(
+    (path) => spawnSync(path, ["--version"]).status === 0,
+  );
 }
 
 function install(): string {

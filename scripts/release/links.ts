@@ -23,9 +23,9 @@ export function relink(
       const packed = isInManual(target) ? target : posix.relative(workspace, target);
       return link.replace(`](${to})`, `](${posix.relative(folder, packed)})`);
     }
-    return baseUrl === undefined
-      ? `${label} (\`${target}\` in the repository)`
-      : `[${label}](${baseUrl}/${target})`;
+    if (baseUrl !== undefined) return `[${label}](${baseUrl}/${target})`;
+    const place = `\`${target}\``;
+    return label === place ? `${place} in the repository` : `${label} (${place} in the repository)`;
   });
 }
 

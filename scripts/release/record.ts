@@ -38,8 +38,8 @@ export function obstaclesOf(record: ReleaseRecord, skipAudit: boolean): string[]
     record.commit === undefined && "the tree has changes that are not committed",
     record.repository === undefined && "no --repository was given",
     !record.isInChangelog && `the changelog has no section ${record.version}: see --set-version`,
-    record.audit === "failed" && "npm audit found something high or critical: see audit.json",
-    record.audit === "unavailable" && !skipAudit && "the registry did not answer npm audit",
+    record.audit === "failed" && "npm audit found a high or critical vulnerability: see audit.json",
+    record.audit === "unavailable" && !skipAudit && "npm audit got no response from the registry",
   ].filter((obstacle) => obstacle !== false);
 }
 

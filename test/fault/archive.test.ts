@@ -9,7 +9,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { freshNamespace, type Replica, startReplica } from "../../fixtures/replica.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 
-it("loses no ended session where the replica that writes the archive is killed", async () => {
+it("loses no ended session if the instance that writes the archive is killed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
   const path = join(folder, "archive.jsonl");
   const deployment = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
@@ -23,7 +23,7 @@ it("loses no ended session where the replica that writes the archive is killed",
     });
     return replica;
   }
-  // It takes batches and gets none of them onto a disk.
+  // This instance claims batches of ended sessions, but every write fails.
   const first = await start("/dev/full");
   const api = new SessionApi(first.address);
   const ids: string[] = [];
@@ -37,7 +37,7 @@ it("loses no ended session where the replica that writes the archive is killed",
     ids.push(session?.sessionId ?? "");
   }
   api.close();
-  await eventually(() => first.child.stderr.includes("the archive cannot be written"));
+  await eventually(() => first.child.stderr.includes("cannot write the archive to its file"));
 
   await first.child.kill();
   await start(path);

@@ -133,7 +133,7 @@ describe("coatcheck import, before it changes anything", () => {
       [
         ["--checkpoint", join(world.folder, "none", "file")],
         2,
-        `Cannot write the checkpoint file ${join(world.folder, "none", "file")} (ENOENT)`,
+        `Cannot write the checkpoint file ${join(world.folder, "none", "file")} (ENOENT): no such file or directory`,
       ],
       [
         await restrictTo(world, LEAST_COMMANDS),

@@ -432,7 +432,7 @@ describe("replaced certificate files", () => {
     expect(errors().map((line) => /Cannot use .*?: ([^"]*)/.exec(line)?.[1])).toEqual([
       "the private key is unusable or does not match the certificate",
       "it contains a truncated or invalid certificate (0 of 1 can be parsed)",
-      "it cannot be read (ENOENT)",
+      "it cannot be read (ENOENT): no such file or directory",
       expect.stringMatching(/^its certificate expired at .*; renew it$/),
       "it has no CERTIFICATE in PEM",
       "it contains a truncated or invalid certificate (1 of 2 can be parsed)",

@@ -73,7 +73,7 @@ describe("the service key of the command-line tool", () => {
   it.each([
     [{ COATCHECK_SERVICE_KEY: `${KEY}\n${KEY}` }, "several lines"],
     [{ COATCHECK_SERVICE_KEY: `\u201c${KEY}\u201d` }, "non-ASCII character"],
-    [{ COATCHECK_SERVICE_KEY_FILE: KEY }, "COATCHECK_SERVICE_KEY_FILE (ENOENT)"],
+    [{ COATCHECK_SERVICE_KEY_FILE: KEY }, "COATCHECK_SERVICE_KEY_FILE (ENOENT): no such file"],
   ])("is not printed in the error for the invalid setting %j", async (env, cause) => {
     const { code, stdout, stderr } = await coatcheck(["stats"], env);
 

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname } from "node:path";
+import { getSystemErrorMap } from "node:util";
 
 /**
  * Thrown if a file cannot be read. `why` is phrased to follow "it", as in "cannot be read
@@ -37,9 +38,15 @@ export function readSmallFile(path: string, bytesMax: number): Buffer {
     return readFileSync(path);
   } catch (error) {
     if (error instanceof UnreadableFileError) throw error;
-    const code = error instanceof Error && "code" in error ? String(error.code) : "unknown";
-    throw new UnreadableFileError(path, `cannot be read (${code})`);
+    throw new UnreadableFileError(path, `cannot be read ${describeFileError(error)}`);
   }
+}
+
+/** Describes a failed file operation without its path, as in `(EACCES): permission denied`. */
+export function describeFileError(error: unknown): string {
+  const { code = "unknown", errno = 0 } = error as NodeJS.ErrnoException;
+  const meaning = getSystemErrorMap().get(errno)?.[1];
+  return meaning === undefined ? `(${code})` : `(${code}): ${meaning}`;
 }
 
 /**

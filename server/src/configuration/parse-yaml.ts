@@ -32,7 +32,8 @@ const HINTS: Readonly<Partial<Record<ErrorCode, string>>> = {
   BAD_INDENT: "check the indentation, and that every bracket is closed",
   BAD_SCALAR_START: "put a value that begins with a special character in quotes",
   BLOCK_AS_IMPLICIT_KEY: "check the indentation, and put a value with a colon in quotes",
-  MISSING_CHAR: "a quote, bracket, comma, colon or space is missing",
+  MISSING_CHAR:
+    "check the indentation, and look for a missing quote, bracket, comma, colon or space",
   MULTILINE_IMPLICIT_KEY: "check the indentation, and that a colon and a space follow each key",
   MULTIPLE_DOCS: "the file must contain only one YAML document",
   TAB_AS_INDENT: "indent with spaces, not tabs",

@@ -156,4 +156,10 @@ describe("a link in a packed document", () => {
     expect(relink("[out](../README.md#top)", "README.md", target)).toBe(changed);
     expect(relink("![out](../../README.md#top)", "docs/sdk/web.md", target)).toBe(changed);
   });
+
+  it("does not repeat a path that is also the link's text", () => {
+    expect(relink("[`bench`](../bench)", "README.md", { workspace, baseUrl: undefined })).toBe(
+      "`bench` in the repository",
+    );
+  });
 });

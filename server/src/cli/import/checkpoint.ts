@@ -3,6 +3,7 @@ import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 
 import { z } from "zod";
 
+import { describeFileError } from "../../base/small-file.js";
 import { readTextFile } from "../../base/text.js";
 
 const FILE_BYTES_MAX = 1_048_576;
@@ -68,8 +69,9 @@ export class Checkpoint {
       writeFileSync(`${this.#path}.new`, JSON.stringify({ job: this.#job, progress }));
       renameSync(`${this.#path}.new`, this.#path);
     } catch (error) {
-      const code = error instanceof Error && "code" in error ? String(error.code) : "unknown";
-      throw new CheckpointError(`Cannot write the checkpoint file ${this.#path} (${code})`);
+      throw new CheckpointError(
+        `Cannot write the checkpoint file ${this.#path} ${describeFileError(error)}`,
+      );
     }
   }
 

@@ -152,10 +152,11 @@ export function toCommandError(error: ServiceError, target: string): CommandErro
   const failure = connectionFailureOf(error.details);
   const reason = failure ?? reasonOf(error);
   const label = reason === "" ? status[error.code] : `${status[error.code]} ${reason}`;
+  const advice = failure === "client-certificate-required" ? "; pass --cert and --key" : "";
   const why =
     failure === undefined
       ? inOneLine(error.details)
-      : `${CONNECTION_FAILURES[failure]} (--target ${shownTarget(target)})`;
+      : `${CONNECTION_FAILURES[failure]} (--target ${shownTarget(target)})${advice}`;
   return new CommandError(exitCodeOf(error.code), `${label}: ${why}`);
 }
 

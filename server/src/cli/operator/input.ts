@@ -1,5 +1,6 @@
 import { closeSync, openSync, readSync } from "node:fs";
 
+import { describeFileError } from "../../base/small-file.js";
 import { decoderFor, decodeText } from "../../base/text.js";
 import { CommandError, EXIT } from "./exit.js";
 
@@ -22,8 +23,7 @@ export function readInput(path: string | typeof STDIN, name: string, bytesMax: n
     }
     if (file !== STDIN) closeSync(file);
   } catch (error) {
-    const code = error instanceof Error && "code" in error ? String(error.code) : "unknown";
-    throw new CommandError(EXIT.usage, `Cannot read ${name} (${code})`);
+    throw new CommandError(EXIT.usage, `Cannot read ${name} ${describeFileError(error)}`);
   }
   if (length > bytesMax) {
     throw new CommandError(
@@ -56,7 +56,11 @@ export async function* standardInputLines(): AsyncGenerator<string, void> {
 }
 
 /** Asks the operator to type the number of sessions to revoke. Ends the command on any other reply. */
-export async function confirmCount(sessions: string, count: bigint): Promise<void> {
+export async function confirmCount(
+  count: bigint,
+  { prefix = "", suffix = "" }: { readonly prefix?: string; readonly suffix?: string } = {},
+): Promise<void> {
+  const sessions = `${prefix}${count} ${count === 1n ? "session" : "sessions"}${suffix}`;
   process.stderr.write(`This will revoke ${sessions}. Type ${count} to confirm: `);
   for await (const answer of standardInputLines()) {
     if (answer.trim() === String(count)) return;

@@ -304,11 +304,10 @@ async function revokeTenant(
       print.one({ tenant_id: tenantId, matched: Number(matchedEstimate), is_estimate: sampled });
       return;
     }
-    const about = sampled ? "about " : "";
-    await confirmCount(
-      `${about}${matchedEstimate} sessions of tenant ${tenantId}`,
-      matchedEstimate,
-    );
+    await confirmCount(matchedEstimate, {
+      prefix: sampled ? "about " : "",
+      suffix: ` of tenant ${tenantId}`,
+    });
   }
   const reply = await call(connection, revoke, request);
   print.one({
@@ -331,8 +330,7 @@ async function revokeListed(
     );
   }
   const sessionIds = readSessionIds(file);
-  if (options.yes !== true)
-    await confirmCount(`${sessionIds.length} sessions`, BigInt(sessionIds.length));
+  if (options.yes !== true) await confirmCount(BigInt(sessionIds.length));
   const revoke = connection.admin.batchRevokeSessions.bind(connection.admin);
   const { reason, reasonUser, reasonAdmin, propagation, requestId } = causeFields(options);
   const cause = { reason, reasonUser, reasonAdmin, propagation, requestId };

@@ -8,6 +8,8 @@ export function addServeCommand(program: Command): void {
   program
     .command("serve")
     .description("run an authority instance, configured by environment variables")
+    .showSuggestionAfterError(false)
+    .showHelpAfterError("(serve reads variables such as COATCHECK_LISTEN; --help lists them)")
     .addHelpText("after", variableList(Object.keys(VARIABLES) as VariableName[]))
     .addHelpText(
       "after",

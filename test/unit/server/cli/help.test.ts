@@ -29,6 +29,18 @@ function wordsOf(text: string): string {
     .trim();
 }
 
+it("points to the environment variables if serve is given an unknown option", () => {
+  const program = createProgram();
+  let text = "";
+  program.commands
+    .find((command) => command.name() === "serve")
+    ?.configureOutput({ writeErr: (part) => (text += part) });
+
+  expect(() => program.parse(["serve", "--port", "9000"], { from: "user" })).toThrow("--port");
+  expect(text).toContain("COATCHECK_LISTEN");
+  expect(text).not.toContain("Did you mean");
+});
+
 describe("coatcheck serve --help", () => {
   const help = helpOf("coatcheck serve");
 

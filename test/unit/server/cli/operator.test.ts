@@ -62,6 +62,10 @@ describe("the error message of a failed call", () => {
         "wrong version number:../deps/ssl3_record.c:350:\n. Resolution note: ",
       `UNAVAILABLE not-tls: ${CONNECTION_FAILURES["not-tls"]} (--target a:1)`,
     ],
+    [
+      "No connection established. Last error: Error: tlsv13 alert certificate required: SSL alert number 116",
+      "UNAVAILABLE client-certificate-required: the authority requires a client certificate (--target a:1); pass --cert and --key",
+    ],
     ["The store is\r\n away", "UNAVAILABLE: The store is away"],
   ])("is one line: %j", (details, told) => {
     expect(toCommandError(unavailable(details), "a:1").message).toBe(told);

@@ -24,7 +24,10 @@ describe("encryption keys", () => {
       "keys[0].file: it must contain 32 bytes in base64 (44 characters), but has 24 characters. Create a key with: openssl rand -base64 32",
       { keys: [newKey(16)] },
     ],
-    ["keys[0].file: it cannot be read (ENOENT)", { keys: [{ id: "a", file: "a pasted key" }] }],
+    [
+      "keys[0].file: it cannot be read (ENOENT): no such file or directory",
+      { keys: [{ id: "a", file: "a pasted key" }] },
+    ],
     [
       "keys[1].id: it must be unique, but an earlier key has the same id",
       { keys: [newKey(), newKey()] },

@@ -100,7 +100,7 @@ describe("LiveFile", () => {
   });
 
   const unreadable: [string, () => void, string][] = [
-    ["gone", () => undefined, "it cannot be read (ENOENT)"],
+    ["gone", () => undefined, "it cannot be read (ENOENT): no such file or directory"],
     [
       "a folder",
       () => {
@@ -127,7 +127,7 @@ describe("LiveFile", () => {
       () => {
         symlinkSync(path, path);
       },
-      "it cannot be read (ELOOP)",
+      "it cannot be read (ELOOP): too many symbolic links encountered",
     ],
     [
       "10 MB",

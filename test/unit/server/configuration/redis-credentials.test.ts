@@ -54,14 +54,16 @@ describe("the credentials for Redis (S-49)", () => {
   it("are rejected at startup with ENOENT if the password file is missing", () => {
     const missing = { passwordPath: join(folder, "missing"), caPath: undefined };
 
-    expect(() => redisCredentials(missing, silentLog)).toThrow(/cannot be read \(ENOENT\)$/);
+    expect(() => redisCredentials(missing, silentLog)).toThrow(
+      /cannot be read \(ENOENT\): no such file or directory$/,
+    );
   });
 
   it("do not show a password that was given in place of its path", () => {
     const pasted = { passwordPath: "hunter2", caPath: undefined };
 
     expect(() => redisCredentials(pasted, silentLog)).toThrow(
-      /^Cannot use the file that COATCHECK_REDIS_PASSWORD_FILE names: it cannot be read \(ENOENT\)$/,
+      /^Cannot use the file that COATCHECK_REDIS_PASSWORD_FILE names: it cannot be read \(ENOENT\): no such file or directory$/,
     );
   });
 

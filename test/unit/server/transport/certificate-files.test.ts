@@ -73,7 +73,7 @@ describe("PEM files", () => {
 
   it("do not show a key that was given in place of its path", () => {
     expect(() => readIdentity(certPath, key.toString("base64"))).toThrow(
-      /^Cannot use the TLS key file: it cannot be read \(\w+\)$/,
+      /^Cannot use the TLS key file: it cannot be read \((?:ENOENT\): no such file or directory|ENAMETOOLONG\): name too long)$/,
     );
   });
 });

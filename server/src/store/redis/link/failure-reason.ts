@@ -38,7 +38,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
     "this Redis node has an outdated revocation log, because another node replaced it as " +
     "primary. Shut it down, or make it a replica",
   ECONNREFUSED: "the connection was refused. Check that Redis is running at the configured address",
-  ECONNRESET: "the connection to Redis was reset",
+  ECONNRESET: "the connection to Redis was reset. If Redis requires TLS, use a rediss:// URL",
   ENOTFOUND: "the host name in the Redis URL cannot be resolved",
   ETIMEDOUT: "the connection to Redis timed out. Check the address and the network",
   LOADING: "Redis is still loading its data into memory",

@@ -52,7 +52,7 @@ const AUDIT_ONLY: ReadonlySet<string> = new Set(["LINDEX", "LPOP", "RPUSH", "ZRE
 /** Commands in scripts that take no key. */
 const KEYLESS: ReadonlySet<string> = new Set(["INFO", "TIME", "PUBLISH"]);
 
-const KEYS = "the keys";
+const KEYS = "the keys of the Coatcheck namespace";
 
 /** Checks every primary. Returns undefined if nothing is missing, and rejects if it cannot tell. */
 export async function findDenial(query: PermissionQuery): Promise<Denial | undefined> {
