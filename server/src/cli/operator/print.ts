@@ -21,24 +21,6 @@ export interface Printer {
   note(sentence: string): void;
 }
 
-/** Table headings for the JSON keys that would be unclear to a person. */
-const HEADINGS = new Map([
-  ["at", "time"],
-  ["average_s", "avg_duration_s"],
-  ["doubts", "warnings"],
-  ["heads", "log_heads"],
-  ["last_sync_ms", "ms_since_sync"],
-  ["live_here", "active_in_coatcheck"],
-  ["more", "more_work_remains"],
-  ["peak", "peak_sessions"],
-  ["reached", "propagation_reached"],
-  ["reason_admin", "note"],
-  ["removed", "records_deleted"],
-  ["result", "status_or_reason"],
-  ["running", "incident_mode_on"],
-  ["subjects", "unique_subjects"],
-]);
-
 const BARE = {
   chars: {
     top: "",
@@ -84,15 +66,14 @@ const tablePrinter: Printer = {
       console.log("none");
       return;
     }
-    const head = columns.map((column) => headingOf(column).toUpperCase());
-    const table = new Table({ ...BARE, head });
+    const table = new Table({ ...BARE, head: columns.map((column) => column.toUpperCase()) });
     table.push(...rows.map((row) => columns.map((column) => show(row[column]))));
     console.log(render(table));
   },
   one: (row) => {
     const table = new Table(BARE);
     for (const [name, value] of Object.entries(row)) {
-      if (show(value) !== "-") table.push([headingOf(name), show(value, "\n")]);
+      if (show(value) !== "-") table.push([name, show(value, "\n")]);
     }
     console.log(render(table));
   },
@@ -103,10 +84,6 @@ const tablePrinter: Printer = {
     console.log(printable(sentence));
   },
 };
-
-function headingOf(key: string): string {
-  return HEADINGS.get(key) ?? key;
-}
 
 function show(value: Cell, separator = ", "): string {
   if (value === undefined || value.toString() === "") return "-";

@@ -301,13 +301,7 @@ describe("the CLI's table output", () => {
     table.list(["at", "what"], [{ at: "2026-11-21T06:58:23.781Z", what: "" }]);
     table.list(["at"], []);
 
-    expect(stdout).toBe("TIME                  WHAT\n2026-11-21 06:58:23Z  -\nnone\n");
-  });
-
-  it("replaces an unclear JSON key with a descriptive heading", () => {
-    table.one({ doubts: ["a typo"] });
-
-    expect(stdout).toBe("warnings  a typo\n");
+    expect(stdout).toBe("AT                    WHAT\n2026-11-21 06:58:23Z  -\nnone\n");
   });
 
   it("omits the empty fields of a single record", () => {
