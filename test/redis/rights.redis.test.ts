@@ -158,7 +158,8 @@ describe("the store's Redis user", () => {
 
   it("has as many connections as docs/operations/deploy.md states", async () => {
     const page = readFileSync(`${ROOT}docs/operations/deploy.md`, "utf8");
-    const [, documented] = /^\| the authority +\| Redis[^|]+\| (\d+), /m.exec(page) ?? [];
+    const [, documented] =
+      /^\| the authority +\| Redis[^|]+\| (\d+) connections, /m.exec(page) ?? [];
     let clients: readonly string[] = [];
 
     await logUntil(async () => {

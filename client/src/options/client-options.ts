@@ -260,17 +260,17 @@ export const CLIENT: Shape<SessionClientOptions> = {
   logger: withMethods("a logger with info and warn methods", ["info", "warn"]),
   meterProvider: withMethods("an OpenTelemetry MeterProvider", ["getMeter"]),
   tracerProvider: withMethods("an OpenTelemetry TracerProvider", ["getTracer"]),
-  clock: withMethods("a Clock with monotonicMs, wallMs and setTimer methods", [
+  clock: withMethods("an object with the methods monotonicMs(), wallMs() and setTimer()", [
     "monotonicMs",
     "wallMs",
     "setTimer",
   ]),
-  randomness: withMethods("a Randomness with fraction, requestId and secret methods", [
+  randomness: withMethods("an object with the methods fraction(), requestId() and secret()", [
     "fraction",
     "requestId",
     "secret",
   ]),
-  transport: withMethods("a Transport with validate, sync, watch and close methods", [
+  transport: withMethods("an object with the methods validate(), sync(), watch() and close()", [
     "validate",
     "sync",
     "watch",
