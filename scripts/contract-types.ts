@@ -113,12 +113,14 @@ function renderValue(file: DescFile, name: string, type: string): string {
 
 function renderDefinition(method: DescMethod): string {
   const path = `"/${method.parent.typeName}/${method.name}"`;
-  const types = [path, nameOf(method.input), nameOf(method.output), isStream(method)];
+  const streams = isDuplex(method) ? [true, true] : [isStream(method)];
+  const types = [path, nameOf(method.input), nameOf(method.output), ...streams];
   return `  readonly ${method.localName}: ServiceMethod<${types.join(", ")}>;\n`;
 }
 
 function renderHandler(method: DescMethod): string {
-  const handler = isStream(method) ? "handleServerStreamingCall" : "handleUnaryCall";
+  const streaming = isDuplex(method) ? "handleBidiStreamingCall" : "handleServerStreamingCall";
+  const handler = isStream(method) ? streaming : "handleUnaryCall";
   return `  ${method.localName}: grpc.${handler}<${nameOf(method.input)}, ${nameOf(method.output)}>;\n`;
 }
 
@@ -126,20 +128,29 @@ function renderCalls(method: DescMethod): string {
   const response = nameOf(method.output);
   const options = "Partial<grpc.CallOptions>";
   const callback = `callback: (error: grpc.ServiceError | null, response: ${response}) => void`;
+  const stream = isDuplex(method)
+    ? `ClientDuplexStream<${nameOf(method.input)}, ${response}>`
+    : `ClientReadableStream<${response}>`;
+  const metadata = isDuplex(method) ? "metadata" : "metadata?";
   const endings = isStream(method)
-    ? [`options?: ${options}`, `metadata?: grpc.Metadata, options?: ${options}`].map(
-        (rest) => `${rest}): grpc.ClientReadableStream<${response}>`,
+    ? [`options?: ${options}`, `${metadata}: grpc.Metadata, options?: ${options}`].map(
+        (rest) => `${rest}): grpc.${stream}`,
       )
     : ["", "metadata: grpc.Metadata, ", `metadata: grpc.Metadata, options: ${options}, `].map(
         (rest) => `${rest}${callback}): grpc.ClientUnaryCall`,
       );
-  const start = `  ${method.localName}(request: ${nameOf(method.input)}, `;
+  const request = isDuplex(method) ? "" : `request: ${nameOf(method.input)}, `;
+  const start = `  ${method.localName}(${request}`;
   return commentOf(method, "  ") + endings.map((ending) => `${start}${ending};\n`).join("");
 }
 
 function isStream({ methodKind, name }: DescMethod): boolean {
-  if (methodKind === "unary" || methodKind === "server_streaming") return methodKind !== "unary";
-  throw new Error(`Cannot generate types for ${name}: request streams are not supported`);
+  if (methodKind !== "client_streaming") return methodKind !== "unary";
+  throw new Error(`Cannot generate types for ${name}: client-streaming methods are not supported`);
+}
+
+function isDuplex({ methodKind }: DescMethod): boolean {
+  return methodKind === "bidi_streaming";
 }
 
 function casesOf({ fields }: DescOneof): string {

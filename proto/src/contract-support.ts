@@ -36,9 +36,9 @@ export interface MessageFns<Message> {
 }
 
 /** The definition of one RPC, in the form that grpc-js expects. */
-export interface ServiceMethod<Path, Request, Response, IsStream> {
+export interface ServiceMethod<Path, Request, Response, IsStream, IsRequestStream = false> {
   readonly path: Path;
-  readonly requestStream: false;
+  readonly requestStream: IsRequestStream;
   readonly responseStream: IsStream;
   readonly requestSerialize: (value: Request) => Buffer;
   readonly requestDeserialize: (value: Buffer) => Request;

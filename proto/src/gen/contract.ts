@@ -700,6 +700,62 @@ export interface BatchValidateSessionsResponse_Item {
 }
 export const BatchValidateSessionsResponse_Item = coatcheck_v1_session_service.BatchValidateSessionsResponse_Item as MessageFns<BatchValidateSessionsResponse_Item>;
 
+/** Validations to perform on a stream. */
+export interface StreamValidationsRequest {
+  /** At most 256 items. */
+  items: StreamValidationsRequest_Item[];
+}
+export const StreamValidationsRequest = coatcheck_v1_session_service.StreamValidationsRequest as MessageFns<StreamValidationsRequest>;
+
+/** One validation. */
+export interface StreamValidationsRequest_Item {
+  /**
+   * Identifies the item's result. It must be greater than zero and than every earlier id on the
+   * stream. Otherwise the stream fails with INVALID_ARGUMENT.
+   */
+  id: number;
+  /** Required. The validation to perform. */
+  request: ValidateSessionRequest | undefined;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs: number;
+  /** The W3C `traceparent` of the caller's span, if the validation is traced. */
+  traceparent: string;
+}
+export const StreamValidationsRequest_Item = coatcheck_v1_session_service.StreamValidationsRequest_Item as MessageFns<StreamValidationsRequest_Item>;
+
+/** Results of validations on a stream, and the stream's current credit. */
+export interface StreamValidationsResponse {
+  /** The results that have become ready since the previous response. */
+  items: StreamValidationsResponse_Item[];
+  /**
+   * The number of items that the client may have outstanding on this stream, from 1 to 256. It
+   * replaces the previous value, and is 16 until the first response. An item is outstanding until
+   * its result arrives, even if the client has stopped waiting for it. The authority lowers the
+   * credit under load. A stream with more than 256 outstanding items fails with INVALID_ARGUMENT.
+   */
+  credit: number;
+  /**
+   * Asks the client to half-close this stream and to open another one, because the authority
+   * instance is shutting down or the connection has reached its maximum age.
+   */
+  retiring: boolean;
+}
+export const StreamValidationsResponse = coatcheck_v1_session_service.StreamValidationsResponse as MessageFns<StreamValidationsResponse>;
+
+/** The result of one validation. */
+export interface StreamValidationsResponse_Item {
+  /** The id of the request item. */
+  id: number;
+  /** Each item succeeds or fails independently of the others. */
+  result:
+    /** The validation result. */
+    | { $case: "response"; value: ValidateSessionResponse }
+    /** The error, if this item failed. */
+    | { $case: "status"; value: Status }
+    | undefined;
+}
+export const StreamValidationsResponse_Item = coatcheck_v1_session_service.StreamValidationsResponse_Item as MessageFns<StreamValidationsResponse_Item>;
+
 /** The session activity to record. */
 export interface TouchSessionsRequest {
   /** The sessions that were used, at most 1,000. */
@@ -1301,6 +1357,7 @@ export type SessionServiceService = {
   readonly createSession: ServiceMethod<"/coatcheck.v1.SessionService/CreateSession", CreateSessionRequest, CreateSessionResponse, false>;
   readonly validateSession: ServiceMethod<"/coatcheck.v1.SessionService/ValidateSession", ValidateSessionRequest, ValidateSessionResponse, false>;
   readonly batchValidateSessions: ServiceMethod<"/coatcheck.v1.SessionService/BatchValidateSessions", BatchValidateSessionsRequest, BatchValidateSessionsResponse, false>;
+  readonly streamValidations: ServiceMethod<"/coatcheck.v1.SessionService/StreamValidations", StreamValidationsRequest, StreamValidationsResponse, true, true>;
   readonly touchSessions: ServiceMethod<"/coatcheck.v1.SessionService/TouchSessions", TouchSessionsRequest, TouchSessionsResponse, false>;
   readonly reportRefusals: ServiceMethod<"/coatcheck.v1.SessionService/ReportRefusals", ReportRefusalsRequest, ReportRefusalsResponse, false>;
   readonly getSession: ServiceMethod<"/coatcheck.v1.SessionService/GetSession", GetSessionRequest, GetSessionResponse, false>;
@@ -1318,6 +1375,7 @@ export type SessionServiceService = {
 export const SessionServiceService = coatcheck_v1_session_service.SessionServiceService as SessionServiceService;
 
 export interface SessionServiceServer extends grpc.UntypedServiceImplementation, Added<{
+  streamValidations: grpc.handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
   reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
   importSessions: grpc.handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
   exchangeSession: grpc.handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
@@ -1369,6 +1427,15 @@ export interface SessionServiceClient extends grpc.Client {
   batchValidateSessions(request: BatchValidateSessionsRequest, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
   batchValidateSessions(request: BatchValidateSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
   batchValidateSessions(request: BatchValidateSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
+  /**
+   * Validates tokens over one open stream, at a fraction of the CPU cost of unary calls. Each item
+   * is authorized, limited and processed like a ValidateSession call, and gets exactly one result.
+   * Results arrive in any order. The authority sends its first response, which may have no items,
+   * as soon as it accepts the stream. After the client half-closes the stream, the authority sends
+   * the remaining results and ends it with OK.
+   */
+  streamValidations(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
+  streamValidations(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions(request: TouchSessionsRequest, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   touchSessions(request: TouchSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;

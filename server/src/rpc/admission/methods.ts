@@ -103,6 +103,7 @@ export const RPC_METHODS: MethodTable = {
     shed: "validate",
     weight: { of: "items", each: 1 },
   },
+  streamValidations: { roles: ["validator"], tenants: "record", shed: "validate", weight: 1 },
   touchSessions: {
     roles: ["validator"],
     tenants: "record",

@@ -38,7 +38,7 @@ export type MigrationMethod = "importSessions" | "exchangeSession" | "revokeImpo
 /** The service's handlers. The two validation methods return already encoded responses. */
 type SessionHandlers = Pick<
   Required<SessionServiceServer>,
-  Exclude<keyof SessionServiceService, HotMethod | MigrationMethod>
+  Exclude<keyof SessionServiceService, HotMethod | MigrationMethod | "streamValidations">
 > & {
   readonly validateSession: handleUnaryCall<
     ValidateSessionRequest,

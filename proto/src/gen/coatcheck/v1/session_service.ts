@@ -10,8 +10,10 @@ import {
   type CallOptions,
   type ChannelCredentials,
   Client,
+  type ClientDuplexStream,
   type ClientOptions,
   type ClientUnaryCall,
+  type handleBidiStreamingCall,
   type handleUnaryCall,
   makeGenericClientConstructor,
   type Metadata,
@@ -436,6 +438,72 @@ export interface BatchValidateSessionsResponse {
 
 /** The result of one validation in the batch. */
 export interface BatchValidateSessionsResponse_Item {
+  /** Each item succeeds or fails independently of the others. */
+  result?:
+    | //
+    /** The validation result. */
+    { $case: "response"; value: ValidateSessionResponse }
+    | //
+    /** The error, if this item failed. */
+    { $case: "status"; value: Status }
+    | undefined;
+}
+
+/** Validations to perform on a stream. */
+export interface StreamValidationsRequest {
+  /** At most 256 items. */
+  items?: StreamValidationsRequest_Item[] | undefined;
+}
+
+/** One validation. */
+export interface StreamValidationsRequest_Item {
+  /**
+   * Identifies the item's result. It must be greater than zero and than every earlier id on the
+   * stream. Otherwise the stream fails with INVALID_ARGUMENT.
+   */
+  id?:
+    | number
+    | undefined;
+  /** Required. The validation to perform. */
+  request?:
+    | ValidateSessionRequest
+    | undefined;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs?:
+    | number
+    | undefined;
+  /** The W3C `traceparent` of the caller's span, if the validation is traced. */
+  traceparent?: string | undefined;
+}
+
+/** Results of validations on a stream, and the stream's current credit. */
+export interface StreamValidationsResponse {
+  /** The results that have become ready since the previous response. */
+  items?:
+    | StreamValidationsResponse_Item[]
+    | undefined;
+  /**
+   * The number of items that the client may have outstanding on this stream, from 1 to 256. It
+   * replaces the previous value, and is 16 until the first response. An item is outstanding until
+   * its result arrives, even if the client has stopped waiting for it. The authority lowers the
+   * credit under load. A stream with more than 256 outstanding items fails with INVALID_ARGUMENT.
+   */
+  credit?:
+    | number
+    | undefined;
+  /**
+   * Asks the client to half-close this stream and to open another one, because the authority
+   * instance is shutting down or the connection has reached its maximum age.
+   */
+  retiring?: boolean | undefined;
+}
+
+/** The result of one validation. */
+export interface StreamValidationsResponse_Item {
+  /** The id of the request item. */
+  id?:
+    | number
+    | undefined;
   /** Each item succeeds or fails independently of the others. */
   result?:
     | //
@@ -2620,6 +2688,336 @@ export const BatchValidateSessionsResponse_Item: MessageFns<BatchValidateSession
   },
   fromPartial(object: DeepPartial<BatchValidateSessionsResponse_Item>): BatchValidateSessionsResponse_Item {
     const message = createBaseBatchValidateSessionsResponse_Item();
+    switch (object.result?.$case) {
+      case "response": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "response", value: ValidateSessionResponse.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "status": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "status", value: Status.fromPartial(object.result.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamValidationsRequest(): StreamValidationsRequest {
+  return { items: [] };
+}
+
+export const StreamValidationsRequest: MessageFns<StreamValidationsRequest> = {
+  encode(message: StreamValidationsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamValidationsRequest_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamValidationsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamValidationsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamValidationsRequest_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamValidationsRequest>): StreamValidationsRequest {
+    return StreamValidationsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamValidationsRequest>): StreamValidationsRequest {
+    const message = createBaseStreamValidationsRequest();
+    message.items = object.items?.map((e) => StreamValidationsRequest_Item.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStreamValidationsRequest_Item(): StreamValidationsRequest_Item {
+  return { id: 0, request: undefined, timeoutMs: 0, traceparent: "" };
+}
+
+export const StreamValidationsRequest_Item: MessageFns<StreamValidationsRequest_Item> = {
+  encode(message: StreamValidationsRequest_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.request !== undefined) {
+      ValidateSessionRequest.encode(message.request, writer.uint32(18).fork()).join();
+    }
+    if (message.timeoutMs !== undefined && message.timeoutMs !== 0) {
+      writer.uint32(24).uint32(message.timeoutMs);
+    }
+    if (message.traceparent !== undefined && message.traceparent !== "") {
+      writer.uint32(34).string(message.traceparent);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamValidationsRequest_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamValidationsRequest_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.request = ValidateSessionRequest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.timeoutMs = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.traceparent = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamValidationsRequest_Item>): StreamValidationsRequest_Item {
+    return StreamValidationsRequest_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamValidationsRequest_Item>): StreamValidationsRequest_Item {
+    const message = createBaseStreamValidationsRequest_Item();
+    message.id = object.id ?? 0;
+    message.request = (object.request !== undefined && object.request !== null)
+      ? ValidateSessionRequest.fromPartial(object.request)
+      : undefined;
+    message.timeoutMs = object.timeoutMs ?? 0;
+    message.traceparent = object.traceparent ?? "";
+    return message;
+  },
+};
+
+function createBaseStreamValidationsResponse(): StreamValidationsResponse {
+  return { items: [], credit: 0, retiring: false };
+}
+
+export const StreamValidationsResponse: MessageFns<StreamValidationsResponse> = {
+  encode(message: StreamValidationsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamValidationsResponse_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.credit !== undefined && message.credit !== 0) {
+      writer.uint32(16).uint32(message.credit);
+    }
+    if (message.retiring !== undefined && message.retiring !== false) {
+      writer.uint32(24).bool(message.retiring);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamValidationsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamValidationsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamValidationsResponse_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.credit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.retiring = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamValidationsResponse>): StreamValidationsResponse {
+    return StreamValidationsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamValidationsResponse>): StreamValidationsResponse {
+    const message = createBaseStreamValidationsResponse();
+    message.items = object.items?.map((e) => StreamValidationsResponse_Item.fromPartial(e)) || [];
+    message.credit = object.credit ?? 0;
+    message.retiring = object.retiring ?? false;
+    return message;
+  },
+};
+
+function createBaseStreamValidationsResponse_Item(): StreamValidationsResponse_Item {
+  return { id: 0, result: undefined };
+}
+
+export const StreamValidationsResponse_Item: MessageFns<StreamValidationsResponse_Item> = {
+  encode(message: StreamValidationsResponse_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.result?.$case) {
+      case "response":
+        ValidateSessionResponse.encode(message.result.value, writer.uint32(18).fork()).join();
+        break;
+      case "status":
+        Status.encode(message.result.value, writer.uint32(26).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamValidationsResponse_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamValidationsResponse_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.result = { $case: "response", value: ValidateSessionResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.result = { $case: "status", value: Status.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamValidationsResponse_Item>): StreamValidationsResponse_Item {
+    return StreamValidationsResponse_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamValidationsResponse_Item>): StreamValidationsResponse_Item {
+    const message = createBaseStreamValidationsResponse_Item();
+    message.id = object.id ?? 0;
     switch (object.result?.$case) {
       case "response": {
         if (object.result?.value !== undefined && object.result?.value !== null) {
@@ -6352,6 +6750,24 @@ export const SessionServiceService = {
       Buffer.from(BatchValidateSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): BatchValidateSessionsResponse => BatchValidateSessionsResponse.decode(value),
   },
+  /**
+   * Validates tokens over one open stream, at a fraction of the CPU cost of unary calls. Each item
+   * is authorized, limited and processed like a ValidateSession call, and gets exactly one result.
+   * Results arrive in any order. The authority sends its first response, which may have no items,
+   * as soon as it accepts the stream. After the client half-closes the stream, the authority sends
+   * the remaining results and ends it with OK.
+   */
+  streamValidations: {
+    path: "/coatcheck.v1.SessionService/StreamValidations" as const,
+    requestStream: true as const,
+    responseStream: true as const,
+    requestSerialize: (value: StreamValidationsRequest): Buffer =>
+      Buffer.from(StreamValidationsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): StreamValidationsRequest => StreamValidationsRequest.decode(value),
+    responseSerialize: (value: StreamValidationsResponse): Buffer =>
+      Buffer.from(StreamValidationsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StreamValidationsResponse => StreamValidationsResponse.decode(value),
+  },
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions: {
     path: "/coatcheck.v1.SessionService/TouchSessions" as const,
@@ -6530,6 +6946,14 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
   validateSession: handleUnaryCall<ValidateSessionRequest, ValidateSessionResponse>;
   /** Validates up to 256 tokens, each independently of the others. */
   batchValidateSessions: handleUnaryCall<BatchValidateSessionsRequest, BatchValidateSessionsResponse>;
+  /**
+   * Validates tokens over one open stream, at a fraction of the CPU cost of unary calls. Each item
+   * is authorized, limited and processed like a ValidateSession call, and gets exactly one result.
+   * Results arrive in any order. The authority sends its first response, which may have no items,
+   * as soon as it accepts the stream. After the client half-closes the stream, the authority sends
+   * the remaining results and ends it with OK.
+   */
+  streamValidations: handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions: handleUnaryCall<TouchSessionsRequest, TouchSessionsResponse>;
   /**
@@ -6627,6 +7051,21 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: BatchValidateSessionsResponse) => void,
   ): ClientUnaryCall;
+  /**
+   * Validates tokens over one open stream, at a fraction of the CPU cost of unary calls. Each item
+   * is authorized, limited and processed like a ValidateSession call, and gets exactly one result.
+   * Results arrive in any order. The authority sends its first response, which may have no items,
+   * as soon as it accepts the stream. After the client half-closes the stream, the authority sends
+   * the remaining results and ends it with OK.
+   */
+  streamValidations(): ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
+  streamValidations(
+    options: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
+  streamValidations(
+    metadata: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions(
     request: TouchSessionsRequest,
