@@ -2,7 +2,8 @@ import { cpSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
 import { type Child, ROOT, type startChild, startProcess } from "../../fixtures/child.js";
-import { compiledEntry, compileTree } from "../../fixtures/compile.js";
+import { compile, compiledEntry, compileTree } from "../../fixtures/compile.js";
+import { compileBaseline } from "./release.js";
 import type { Bench } from "./scenario.js";
 
 /*
@@ -10,24 +11,33 @@ import type { Bench } from "./scenario.js";
  * its name by a call whenever it is made, and a loader's thread holds memory.
  */
 
-let builtRoot: string | undefined;
+/** Selects the version of Coatcheck that a process runs. */
+export interface BuildOptions {
+  /** `"release"` is the baseline release of `release.ts`. @default "current" */
+  readonly build?: keyof typeof COMPILERS | undefined;
+}
 
-/** Starts a TypeScript entry like `startChild`, but compiled. It ends with the scenario. */
+const COMPILERS = { current: compileTree, release: compileBaseline };
+const roots: Partial<Record<keyof typeof COMPILERS, string>> = {};
+
+/**
+ * Starts a TypeScript entry like `startChild`, but compiled. It ends with the scenario. An entry in
+ * `bench` always comes from the working tree, and imports the packages of the selected build.
+ */
 export function startBuilt(
   bench: Bench,
   entry: string,
-  options: Parameters<typeof startChild>[1] = {},
+  options: Parameters<typeof startChild>[1] & BuildOptions = {},
 ): Child {
-  builtRoot ??= build();
-  const { args = [], nodeArgs = [] } = options;
-  const file = compiledEntry(builtRoot, entry);
+  const { args = [], nodeArgs = [], build = "current" } = options;
+  const file = compiledEntry((roots[build] ??= addBenchmarks(COMPILERS[build]())), entry);
   const child = startProcess(process.execPath, [...nodeArgs, file, ...args], options);
   bench.defer(async () => await child.kill());
   return child;
 }
 
-function build(): string {
-  const root = compileTree(["bench", "fixtures"]);
+function addBenchmarks(root: string): string {
+  for (const folder of ["bench", "fixtures"]) compile(ROOT + folder, join(root, folder));
   // The applications of the rivals are JavaScript already, and have libraries of their own.
   for (const name of readdirSync(`${ROOT}bench/rivals`).filter((each) => each.endsWith(".mjs"))) {
     cpSync(`${ROOT}bench/rivals/${name}`, join(root, "bench/rivals", name));

@@ -6,7 +6,7 @@ import { Redis } from "ioredis";
 import { freePort } from "../../fixtures/free-port.js";
 import { startRedisServer } from "../../fixtures/redis-server.js";
 import type { Replica } from "../../fixtures/replica.js";
-import { startBuilt } from "./built.js";
+import { type BuildOptions, startBuilt } from "./built.js";
 import type { Bench } from "./scenario.js";
 
 /** A Redis of one scenario, which keeps nothing on disk. */
@@ -32,7 +32,7 @@ export async function startRedis(
 }
 
 /** The settings of an authority instance. */
-export interface AuthorityOptions {
+export interface AuthorityOptions extends BuildOptions {
   /** The name of its CPU profile. @default its port */
   readonly name?: string;
   readonly port?: number;
@@ -74,6 +74,7 @@ export async function startAuthority(
   // Settings from the user's environment would change the measurement.
   const inherited = Object.keys(process.env).filter((name) => /^(COATCHECK|OTEL)_/.test(name));
   const child = startBuilt(bench, "server/src/main.ts", {
+    build: options.build,
     nodeArgs: [...profiling, ...(options.nodeArgs ?? [])],
     env: {
       ...Object.fromEntries(inherited.map((name) => [name, undefined])),

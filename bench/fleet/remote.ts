@@ -19,7 +19,7 @@ interface Remote<Offered extends Calls> {
 export async function startRemote<Offered extends Calls>(
   bench: Bench,
   file: string,
-  options: { readonly args?: readonly string[]; readonly nodeArgs?: readonly string[] } = {},
+  options: Pick<NonNullable<Parameters<typeof startBuilt>[2]>, "args" | "nodeArgs" | "build"> = {},
 ): Promise<Remote<Offered>> {
   let settle: ((answer: Answer) => void) | undefined;
   const child = startBuilt(bench, `bench/fleet/processes/${file}.ts`, {

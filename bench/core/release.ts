@@ -1,0 +1,17 @@
+import { createTemporaryFolder } from "../../fixtures/compile.js";
+import { compileRelease } from "../../fixtures/release.js";
+
+const COMMIT = "ae8e04c9e0c6f60ee4311963e129785113b335ad";
+
+/**
+ * The name of the release that speed targets compare with. To run its authority or its SDK, pass
+ * `build: "release"` to `startAuthority`, `startStage`, `startRemote` or `startBuilt`.
+ */
+export const RELEASE = COMMIT.slice(0, 8);
+
+/** Compiles that release into a temporary directory, and returns the directory. */
+export function compileBaseline(): string {
+  const root = createTemporaryFolder("release");
+  compileRelease(COMMIT, root);
+  return root;
+}
