@@ -57,6 +57,7 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   createSession: (api, tenantId) => api.create({ tenantId }),
   validateSession: "uses",
   batchValidateSessions: "uses",
+  streamValidations: "uses",
   touchSessions: "uses",
   reportRefusals: "refusals",
   getSession: "reads",

@@ -32,6 +32,8 @@ import {
   RotationTrigger,
   SessionServiceService,
   SetIncidentModeRequest,
+  StreamValidationsRequest,
+  StreamValidationsResponse,
   SyncRevocationsRequest,
   TouchSessionsRequest,
   TouchSessionsResponse,
@@ -382,8 +384,9 @@ function tenantId(tenant: "match" | "mismatch"): string {
 /** Expects that a caller with the role is told nothing of a tenant that is not its own. */
 function expectNothing(method: MethodName, { code, reason, bytes }: Answer): void {
   switch (method) {
-    case "batchValidateSessions": {
-      const [item] = BatchValidateSessionsResponse.decode(bytes).items;
+    case "batchValidateSessions":
+    case "streamValidations": {
+      const [item] = METHODS[method].responseDeserialize(bytes).items;
       expect(item?.result).toMatchObject({
         $case: "status",
         value: { code: GrpcCode.PERMISSION_DENIED },
@@ -453,6 +456,9 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     batchValidateSessions: {
       items: [ValidateSessionRequest.create({ tenantId: tenant, token })],
     },
+    streamValidations: StreamValidationsRequest.create({
+      items: [{ id: 1, request: { tenantId: tenant, token } }],
+    }),
     reportRefusals: ReportRefusalsRequest.create({ tenantId: tenant }),
     touchSessions: TouchSessionsRequest.create({ items: [{ sessionId, tokenSha256 }] }),
     getSession: GetSessionRequest.create({ sessionId }),
@@ -525,7 +531,7 @@ async function send(
   request: object,
   metadata: ReturnType<typeof bearer>,
 ): Promise<Answer> {
-  const { path, responseStream, requestSerialize } = METHODS[method];
+  const { path, requestStream, responseStream, requestSerialize } = METHODS[method];
   const serialize = requestSerialize as (value: object) => Buffer;
   const options = { deadline: Date.now() + 20_000 };
   return await new Promise<Answer>((resolve) => {
@@ -541,7 +547,9 @@ async function send(
         metadata,
         options,
       );
-      stream.once("data", (bytes: Buffer) => {
+      stream.on("data", (bytes: Buffer) => {
+        // Skip the greeting of a validation stream.
+        if (requestStream && StreamValidationsResponse.decode(bytes).items.length === 0) return;
         told(null, bytes);
         stream.cancel();
       });

@@ -17,6 +17,7 @@ import {
 } from "../rpc/revocation/revocation-service.js";
 import type { SessionEnvironment } from "../rpc/session/session-environment.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
+import { streamValidations } from "../rpc/session/stream-validations.js";
 import type { ListenerGuards } from "../transport/listener-guards.js";
 import type { AuthorityOptions } from "./authority.js";
 import { grpcOptions } from "./grpc-options.js";
@@ -50,6 +51,7 @@ function addContract(server: Server, parts: AuthorityParts): void {
   server.addService(readable(sessionServiceDefinition), {
     ...createSessionService(sessions, calls),
     ...createMigrationHandlers(sessions, calls),
+    streamValidations: streamValidations({ sessions, calls, streams: parts.validationStreams }),
   });
   server.addService(
     readable(RevocationServiceDefinition),

@@ -15,6 +15,8 @@ import { Guards } from "../rpc/admission/guards.js";
 import { StreamGrants } from "../rpc/admission/stream-grants.js";
 import type { CallEnvironment } from "../rpc/calls/call-environment.js";
 import { CallTracer } from "../rpc/calls/call-tracer.js";
+import { OUTSTANDING_MAX } from "../rpc/calls/item-stream.js";
+import { ItemStreams } from "../rpc/calls/item-streams.js";
 import { RevocationWaits } from "../rpc/calls/revocation-waits.js";
 import { Health } from "../rpc/probes/health.js";
 import type { RevocationCounters } from "../rpc/revocation/revocation-environment.js";
@@ -66,6 +68,7 @@ export interface AuthorityParts {
   readonly guards: Guards;
   /** The parts that every call shares. */
   readonly calls: CallEnvironment;
+  readonly validationStreams: ItemStreams;
   /** Tracks the revocations that wait for their requested propagation level. */
   readonly waits: RevocationWaits;
   readonly incidents: IncidentBoard;
@@ -118,6 +121,11 @@ export function buildParts(options: AuthorityOptions): AuthorityParts {
     ...{ clock, log, maxStalenessMs, settings, limits, certificates, store, guards, calls },
     ...watch,
     startedAtMs: systemClock.monotonicMs(),
+    validationStreams: new ItemStreams({
+      clock: systemClock,
+      limits,
+      credit: () => OUTSTANDING_MAX,
+    }),
     waits: new RevocationWaits({ store, clock: systemClock, waitingMax: WAITING_MAX }),
     deployment: new DeploymentId(store),
     health: buildHealth({ clock, log, hub: watch.hub, store }),

@@ -35,7 +35,8 @@ import { readStats } from "./stats.js";
  * Drain: the instance first reports that it is not ready, so that it gets no new traffic. It then
  * asks its watch streams to reconnect, spread over a period. Their handlers end them with
  * UNAVAILABLE, because a stream that the transport ends gets CANCELLED, which clients do not retry.
- * Unary calls can then finish, and only after that are connections closed by force.
+ * Connections then stop accepting calls. Validation streams retire only now, so that their clients
+ * open the next stream elsewhere. They and unary calls can finish before connections are closed.
  *
  * Close: the handlers end their streams with a status, then the server stops, and then the store.
  */
@@ -153,8 +154,9 @@ export class RunningAuthority implements Authority {
     log.info({}, "drained");
   }
 
-  /** Resolves when the last unary call has finished and its response has had time to be sent. */
+  /** Resolves when the last validation stream or unary call has had time to send its response. */
   async #answered(): Promise<void> {
+    await this.#parts.validationStreams.drain();
     await this.#parts.guards.overload.idle();
     await sleep(ANSWER_GRACE_MS);
   }
@@ -166,6 +168,7 @@ export class RunningAuthority implements Authority {
     certificates?.stop();
     health.drain();
     watchers.close();
+    this.#parts.validationStreams.close();
     // Allow time to send the final status of each stream before the connections are closed.
     await sleep(STATUS_GRACE_MS);
     this.#server.forceShutdown();

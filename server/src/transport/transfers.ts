@@ -2,6 +2,7 @@ import type { ServerHttp2Stream } from "node:http2";
 
 import type { Clock } from "../base/clock.js";
 import type { HeldBytes, HeldFor, Holding } from "./held-bytes.js";
+import { MessageFrames } from "./message-frames.js";
 import { resetStream } from "./reset-stream.js";
 
 /*
@@ -94,6 +95,27 @@ export class Transfer {
     stream.push = pushCounted;
   }
 
+  /**
+   * Switches to counting a stream of request messages. Only an incomplete message is then counted
+   * and timed, so the stream may stay open and idle. Call it before any of the request is read.
+   */
+  countMessages(): void {
+    const stream: CountedStream = this.#stream;
+    this.#release(this.#request);
+    stream.push = this.#push ?? stream.push;
+    const frames = new MessageFrames();
+    this.#stream.on("data", (chunk: Buffer) => {
+      if (this.#stream.closed) return;
+      frames.read(chunk);
+      if (frames.partialBytes > chunk.length && this.#request !== undefined) {
+        this.#parts.held.grow(this.#request, chunk.length);
+        return;
+      }
+      this.#release(this.#request);
+      this.#request = frames.partialBytes === 0 ? undefined : this.#hold(frames.partialBytes);
+    });
+  }
+
   /** Counts data received from the peer. `null` marks the end of the request. */
   receive(bytes: Buffer | null, encoding: BufferEncoding | undefined): boolean {
     const { held } = this.#parts;
@@ -134,6 +156,11 @@ export class Transfer {
     this.#rest = message;
     this.#reply = this.#hold(message.length);
     this.#writeNext(this.#reply, written);
+  }
+
+  /** Counts bytes that wait behind the response being written, until that response is sent. */
+  countBacklog(bytes: number): void {
+    if (this.#reply !== undefined) this.#parts.held.grow(this.#reply, bytes);
   }
 
   #writeNext(holding: Holding, written: Written | undefined, error?: Error | null): void {

@@ -2,6 +2,7 @@ import {
   AdminServiceService,
   RevocationServiceService,
   SessionServiceService,
+  type StreamValidationsRequest_Item,
 } from "@coatcheck/proto";
 
 import type { Role } from "../../callers/caller.js";
@@ -75,19 +76,23 @@ type OfSessions =
   | "recoverSession"
   | "touchSessions";
 
+type ItemWithTenant = { readonly tenantId: string } | StreamValidationsRequest_Item;
+
+type StreamMethod = "watchRevocations" | "streamValidations";
+
 /** The tenant scopes that a request type supports, based on its fields. */
 type ScopeOf<Request> = Request extends { readonly tenantId: string }
   ? "field" | "optional"
   : Request extends { readonly tenantIds: readonly string[] }
     ? "filter"
-    : Request extends { readonly items: readonly { readonly tenantId: string }[] }
+    : Request extends { readonly items: readonly ItemWithTenant[] }
       ? "items"
       : "record" | "deployment";
 
 type MethodTable = {
   readonly [Method in MethodName]: MethodRow & {
     readonly tenants: Method extends OfSessions ? "record" : ScopeOf<RequestOf<Method>>;
-  } & (Method extends "watchRevocations" ? unknown : Load<keyof RequestOf<Method>>);
+  } & (Method extends StreamMethod ? unknown : Load<keyof RequestOf<Method>>);
 };
 
 const READERS = ["issuer", "revoker", "auditor", "admin"] as const;
@@ -103,7 +108,8 @@ export const RPC_METHODS: MethodTable = {
     shed: "validate",
     weight: { of: "items", each: 1 },
   },
-  streamValidations: { roles: ["validator"], tenants: "record", shed: "validate", weight: 1 },
+  // Each item is admitted by the row of `validateSession`.
+  streamValidations: { roles: ["validator"], tenants: "items" },
   touchSessions: {
     roles: ["validator"],
     tenants: "record",

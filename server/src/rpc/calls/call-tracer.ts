@@ -68,17 +68,22 @@ export class CallTracer {
     const path = call.getPath();
     // Every SDK sends a Sync each second in the background, which would crowd out all other traces.
     if (path === RevocationServiceService.syncRevocations.path) return undefined;
+    const span = this.startSpan(path, call.metadata.get("traceparent")[0]);
+    if (span !== undefined) this.#spans.set(call, span);
+    return span;
+  }
+
+  /** Like `start`, for an item of a stream. The caller must end the span. */
+  startSpan(path: string, traceparent: unknown): CallSpan | undefined {
     if (!this.#hasCapacity()) return undefined;
     const { tracer } = this.#options;
     const method = path.slice(1);
-    const span = tracer.startSpan(method, { kind: SpanKind.SERVER }, parentOf(call.metadata));
+    const span = tracer.startSpan(method, { kind: SpanKind.SERVER }, parentOf(traceparent));
     if (!span.isRecording()) return undefined;
     this.#callsLeft -= 1;
     this.traced += 1;
     span.setAttributes({ "rpc.system.name": "grpc", "rpc.method": method });
-    const started = new CallSpan(tracer, span);
-    this.#spans.set(call, started);
-    return started;
+    return new CallSpan(tracer, span);
   }
 
   /** Ends the span of a call, if it has one. */
@@ -153,9 +158,8 @@ function endSpan(span: Span, errorType: string | undefined): void {
 }
 
 /** Reads the parent span from `traceparent`. A malformed header is ignored. */
-function parentOf(metadata: Metadata): Context {
-  const [header] = metadata.get("traceparent");
-  const parent = typeof header === "string" ? parseTraceParent(header) : null;
+function parentOf(header: unknown): Context {
+  const parent = typeof header === "string" && header !== "" ? parseTraceParent(header) : null;
   if (parent === null) return ROOT_CONTEXT;
   return trace.setSpanContext(ROOT_CONTEXT, { ...parent, isRemote: true });
 }

@@ -1,8 +1,4 @@
-import {
-  type BatchValidateSessionsRequest,
-  Status,
-  type ValidateSessionRequest,
-} from "@coatcheck/proto";
+import { type BatchValidateSessionsRequest, type ValidateSessionRequest } from "@coatcheck/proto";
 
 import type { Caller } from "../../callers/caller.js";
 import { partitionOf } from "../../session/partition.js";
@@ -12,8 +8,8 @@ import { inSteps } from "../../store/in-steps.js";
 import { requireTenant } from "../admission/authorization.js";
 import { enforceRules, invalidField } from "../rules/field-rules.js";
 import { BATCH_RULES } from "../rules/session-rules.js";
-import { type RpcError, toRpcStatus } from "../wire/status.js";
-import { putVarint, varintBytes } from "../wire/varint.js";
+import { encodeBatchResponse, encodeFailure, type ItemResult } from "../wire/item-results.js";
+import type { RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 import { answerMalformed, askStore, readValidate } from "./validate-session.js";
 
@@ -24,14 +20,10 @@ import { answerMalformed, askStore, readValidate } from "./validate-session.js";
  * `min_revision` has not been reached, or an unreachable partition does not fail other items.
  */
 
-/** An item's error, together with its encoded `google.rpc.Status`. */
-interface Failure {
+/** The result of a failed item, together with its error. */
+interface Failure extends ItemResult {
   readonly rpcError: RpcError;
-  readonly status: Uint8Array;
 }
-
-/** The result of one item: an encoded response, or its failure. */
-type ItemResult = Buffer | Failure;
 
 interface PendingItem {
   readonly index: number;
@@ -62,7 +54,7 @@ export async function batchValidateSessions(
       inSteps(items, (part) => Promise.all(part.map((item) => batch.ask(item)))),
     ),
   );
-  return encodeItems(batch.results);
+  return encodeBatchResponse(batch.results);
 }
 
 class Batch {
@@ -87,7 +79,7 @@ class Batch {
         requireTenant(this.#context.caller, item.tenantId);
         const command = readValidate(item);
         if (command === undefined) {
-          this.results[index] = answerMalformed(this.#environment);
+          this.results[index] = { isFailure: false, bytes: answerMalformed(this.#environment) };
           return;
         }
         const partition = partitionOf(command.sessionId);
@@ -106,7 +98,8 @@ class Batch {
   /** Validates one item and stores its result. It never rejects, so other items are unaffected. */
   async ask({ index, command }: PendingItem): Promise<void> {
     try {
-      this.results[index] = await askStore(this.#environment, command, this.#context);
+      const bytes = await askStore(this.#environment, command, this.#context);
+      this.results[index] = { isFailure: false, bytes };
     } catch (error) {
       this.#fail(index, error);
     }
@@ -116,41 +109,10 @@ class Batch {
     let failure = this.#failures.get(error);
     if (failure === undefined) {
       const rpcError = this.#context.explain(error);
-      failure = { rpcError, status: Status.encode(toRpcStatus(rpcError)).finish() };
+      failure = { rpcError, isFailure: true, bytes: encodeFailure(rpcError) };
       this.#failures.set(error, failure);
     }
     this.results[index] = failure;
     return failure.rpcError;
   }
-}
-
-// Tags of BatchValidateSessionsResponse and its Item.
-const ITEMS = 0x0a;
-const RESPONSE = 0x0a;
-const STATUS = 0x12;
-
-function encodeItems(results: readonly ItemResult[]): Buffer {
-  let size = 0;
-  for (const result of results) size += fieldBytes(fieldBytes(bytesOf(result).length));
-  const out = Buffer.allocUnsafe(size);
-  let at = 0;
-  for (const result of results) {
-    const bytes = bytesOf(result);
-    out[at] = ITEMS;
-    at = putVarint(out, at + 1, fieldBytes(bytes.length));
-    out[at] = bytes === result ? RESPONSE : STATUS;
-    at = putVarint(out, at + 1, bytes.length);
-    out.set(bytes, at);
-    at += bytes.length;
-  }
-  return out;
-}
-
-function bytesOf(result: ItemResult): Uint8Array {
-  return Buffer.isBuffer(result) ? result : result.status;
-}
-
-/** Computes the size of a field with its tag and its length. */
-function fieldBytes(length: number): number {
-  return 1 + varintBytes(length) + length;
 }

@@ -65,6 +65,10 @@ export const sessionServiceDefinition = {
         ? value
         : Buffer.from(BatchValidateSessionsResponse.encode(value).finish()),
   },
+  streamValidations: {
+    ...SessionServiceService.streamValidations,
+    responseSerialize: (value: Buffer): Buffer => value,
+  },
 };
 
 /** Creates the handlers of `SessionService`. Each delegates to the file named after its method. */

@@ -1,0 +1,190 @@
+import {
+  SessionServiceService,
+  type StreamValidationsRequest,
+  type StreamValidationsRequest_Item,
+} from "@coatcheck/proto";
+import { status as GrpcCode, type handleBidiStreamingCall } from "@grpc/grpc-js";
+
+import type { Caller } from "../../callers/caller.js";
+import type { AuditOrigin } from "../../store/commands/audit-origin.js";
+import { authorize } from "../admission/authorization.js";
+import { callerKey } from "../admission/caller-key.js";
+import { refuseUnreadable } from "../admission/readable.js";
+import type { CallEnvironment } from "../calls/call-environment.js";
+import { measureCall } from "../calls/call-meter.js";
+import { explain } from "../calls/explain.js";
+import { endCall, type ItemCall, type ItemStream, OUTSTANDING_MAX } from "../calls/item-stream.js";
+import type { ItemStreams } from "../calls/item-streams.js";
+import { traced } from "../calls/traced.js";
+import { invalidField } from "../rules/field-rules.js";
+import { encodeFailure } from "../wire/item-results.js";
+import { NotStartedError, type RpcError } from "../wire/status.js";
+import type { SessionEnvironment } from "./session-environment.js";
+import { validateSession } from "./validate-session.js";
+
+/*
+ * StreamValidations serves each item like a ValidateSession call (calls/unary.ts), with the same
+ * checks in the same order (P-120, S-64). Metrics, traces and the audit trail also record an item
+ * under that method, so that operators see all validations in one place. The stream itself is
+ * measured only until it is accepted, because its lifetime is not a latency.
+ */
+
+const ITEM_PATH = SessionServiceService.validateSession.path;
+const ITEM_METHOD = ITEM_PATH.slice(1);
+
+type Call = ItemCall<StreamValidationsRequest>;
+
+/** The dependencies of the handler. */
+interface StreamParts {
+  readonly sessions: SessionEnvironment;
+  readonly calls: CallEnvironment;
+  readonly streams: ItemStreams;
+}
+
+/** The caller of a stream, under the current configuration. */
+interface Identity {
+  readonly caller: Caller;
+  readonly callerKey: string;
+  readonly origin: AuditOrigin;
+}
+
+/** Creates the handler of StreamValidations. */
+export function streamValidations(
+  parts: StreamParts,
+): handleBidiStreamingCall<StreamValidationsRequest, Buffer> {
+  const { calls, streams } = parts;
+  return (call) => {
+    const opened = measureCall(calls, call);
+    try {
+      const identity = identityOf(call, calls.admission.readmit(call, undefined));
+      const stream = streams.open(call, identity.callerKey);
+      new ItemReader(parts, { call, stream }, identity).start();
+      opened();
+    } catch (error) {
+      const rpcError = explain(error, call.getPath(), calls.log);
+      opened(rpcError);
+      calls.denied.note(call, undefined, rpcError);
+      endCall(call, rpcError, calls.clock);
+    }
+  };
+}
+
+function identityOf(call: Call, caller: Caller): Identity {
+  return {
+    caller,
+    callerKey: callerKey(caller, call.getPeer()),
+    origin: { method: ITEM_METHOD, caller: caller.name },
+  };
+}
+
+/** Reads the request messages of one stream and serves their items. */
+class ItemReader {
+  readonly #sessions: SessionEnvironment;
+  readonly #calls: CallEnvironment;
+  readonly #call: Call;
+  readonly #stream: ItemStream;
+  #identity: Identity;
+  #lastId = 0;
+
+  constructor(parts: StreamParts, open: { call: Call; stream: ItemStream }, identity: Identity) {
+    this.#sessions = parts.sessions;
+    this.#calls = parts.calls;
+    this.#call = open.call;
+    this.#stream = open.stream;
+    this.#identity = identity;
+  }
+
+  start(): void {
+    this.#call.on("data", (message: StreamValidationsRequest) => {
+      if (this.#stream.isAccepting) this.#receive(message);
+    });
+    this.#call.on("end", () => {
+      this.#stream.finish("ok");
+    });
+    void this.#calls.grants.hold(
+      () => {
+        this.#reauthenticate();
+      },
+      () => this.#stream.ended,
+    );
+  }
+
+  /** Applies a reloaded configuration to all later items. */
+  #reauthenticate(): void {
+    if (!this.#stream.isAccepting) return;
+    try {
+      this.#identity = identityOf(this.#call, this.#calls.admission.identify(this.#call));
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #receive(message: StreamValidationsRequest): void {
+    try {
+      this.#checkMessage(message);
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
+    const arrivedAtMs = this.#calls.clock.monotonicMs();
+    this.#stream.accept(message.items.length, arrivedAtMs);
+    for (const item of message.items) void this.#serve(item, arrivedAtMs);
+  }
+
+  /** Throws if a message violates the stream's protocol. None of its items is then processed. */
+  #checkMessage(message: StreamValidationsRequest): void {
+    refuseUnreadable(message);
+    if (this.#stream.outstanding + message.items.length > OUTSTANDING_MAX) {
+      throw invalidField("items", `at most ${OUTSTANDING_MAX}, including all outstanding items`);
+    }
+    for (const { id = 0 } of message.items) {
+      if (id <= this.#lastId) {
+        throw invalidField("items.id", "greater than zero and than every earlier id on the stream");
+      }
+      this.#lastId = id;
+    }
+  }
+
+  #fail(error: unknown): void {
+    const rpcError = explain(error, this.#call.getPath(), this.#calls.log);
+    this.#calls.denied.note(this.#call, undefined, rpcError);
+    this.#stream.finish(rpcError);
+  }
+
+  /** Validates one item and queues its result. It never rejects. */
+  async #serve(item: StreamValidationsRequest_Item, arrivedAtMs: number): Promise<void> {
+    const { admission, clock, tracer, log, denied, meter } = this.#calls;
+    const { id = 0, request, timeoutMs = 0 } = item;
+    const identity = this.#identity;
+    const deadlineMs = timeoutMs === 0 ? Infinity : arrivedAtMs + timeoutMs;
+    let span;
+    let weight = 0;
+    let failure: RpcError | undefined;
+    let bytes: Uint8Array;
+    try {
+      if (request === undefined) throw invalidField("items.request", "set");
+      authorize(identity.caller, ITEM_PATH, request);
+      span = tracer?.startSpan(ITEM_PATH, item.traceparent);
+      weight = admission.enter(ITEM_PATH, request, identity.callerKey);
+      if (this.#call.cancelled || clock.monotonicMs() >= deadlineMs) {
+        throw new NotStartedError(this.#call.cancelled);
+      }
+      bytes = await (span === undefined
+        ? validateSession(this.#sessions, request, identity)
+        : span.run(() => validateSession(traced(this.#sessions), request, identity)));
+    } catch (error) {
+      failure = explain(error, ITEM_PATH, log);
+      denied.noteItem(identity.origin, request, failure);
+      bytes = encodeFailure(failure);
+    }
+    if (weight > 0) admission.leave(identity.callerKey, weight);
+    const nowMs = clock.monotonicMs();
+    // As for a unary call, record CANCELLED if the client has stopped waiting.
+    const isAbandoned = this.#call.cancelled || nowMs >= deadlineMs;
+    const code = isAbandoned ? GrpcCode.CANCELLED : (failure?.code ?? GrpcCode.OK);
+    const reason = failure?.reason;
+    meter.finished({ method: ITEM_METHOD, durationMs: nowMs - arrivedAtMs, code, reason });
+    span?.end(code, reason);
+    this.#stream.send({ id, isFailure: failure !== undefined, bytes });
+  }
+}

@@ -1,0 +1,85 @@
+import { Status } from "@coatcheck/proto";
+
+import { type RpcError, toRpcStatus } from "./status.js";
+import { putVarint, varintBytes } from "./varint.js";
+
+/*
+ * Encodes the responses of BatchValidateSessions and StreamValidations. The result of each item is
+ * already encoded, so it is copied into place.
+ */
+
+/** The result of one item: an encoded `ValidateSessionResponse` or `google.rpc.Status`. */
+export interface ItemResult {
+  /** The item's id on a stream. Batch items have none. */
+  readonly id?: number;
+  readonly isFailure: boolean;
+  readonly bytes: Uint8Array;
+}
+
+/** The tags of an item's `result` fields. */
+interface ResultTags {
+  readonly response: number;
+  readonly status: number;
+}
+
+const ITEMS = 0x0a;
+const ID = 0x08;
+const CREDIT = 0x10;
+const RETIRING = 0x18;
+const BATCH_TAGS: ResultTags = { response: 0x0a, status: 0x12 };
+const STREAM_TAGS: ResultTags = { response: 0x12, status: 0x1a };
+
+/** Encodes the `google.rpc.Status` of a failed item. */
+export function encodeFailure(error: RpcError): Uint8Array {
+  return Status.encode(toRpcStatus(error)).finish();
+}
+
+/** Encodes a `BatchValidateSessionsResponse`. */
+export function encodeBatchResponse(results: readonly ItemResult[]): Buffer {
+  return encodeItems(results, BATCH_TAGS, 0);
+}
+
+/** Encodes a `StreamValidationsResponse`. */
+export function encodeStreamResponse(
+  results: readonly ItemResult[],
+  credit: number,
+  isRetiring: boolean,
+): Buffer {
+  const tailBytes = 3 + varintBytes(credit);
+  const out = encodeItems(results, STREAM_TAGS, tailBytes);
+  out[out.length - tailBytes] = CREDIT;
+  const at = putVarint(out, out.length - tailBytes + 1, credit);
+  out[at] = RETIRING;
+  out[at + 1] = isRetiring ? 1 : 0;
+  return out;
+}
+
+/** Encodes the `items` field, followed by `tailBytes` that the caller must fill. */
+function encodeItems(results: readonly ItemResult[], tags: ResultTags, tailBytes: number): Buffer {
+  let size = tailBytes;
+  for (const result of results) size += fieldBytes(itemBytes(result));
+  const out = Buffer.allocUnsafe(size);
+  let at = 0;
+  for (const result of results) {
+    out[at] = ITEMS;
+    at = putVarint(out, at + 1, itemBytes(result));
+    if (result.id !== undefined) {
+      out[at] = ID;
+      at = putVarint(out, at + 1, result.id);
+    }
+    out[at] = result.isFailure ? tags.status : tags.response;
+    at = putVarint(out, at + 1, result.bytes.length);
+    out.set(result.bytes, at);
+    at += result.bytes.length;
+  }
+  return out;
+}
+
+function itemBytes({ id, bytes }: ItemResult): number {
+  return (id === undefined ? 0 : 1 + varintBytes(id)) + fieldBytes(bytes.length);
+}
+
+/** Computes the size of a field with its tag and its length. */
+function fieldBytes(length: number): number {
+  return 1 + varintBytes(length) + length;
+}
