@@ -113,9 +113,8 @@ export interface SessionClientOptions {
    */
   readonly inFlightMax?: number;
   /**
-   * Whether concurrent cache misses are combined into calls of up to 32 tokens. A validation may
-   * then wait up to 5 ms for a batch to form, but a lone validation is sent immediately. Defaults
-   * to `true`.
+   * Whether cache misses share one gRPC stream, which costs much less CPU than a call for each. With
+   * `false`, each miss is a unary call. Defaults to `true`.
    */
   readonly batching?: boolean;
   /** Receives state changes and warnings, never tokens. By default, the client logs nothing. */

@@ -37,7 +37,9 @@ type NewerMethod = (typeof NEWER_METHODS)[number];
  *   check the tenant of a call that identifies its session by token.
  */
 export interface CustomTransport
-  extends Omit<Transport, NewerMethod | "get">, Added<Pick<Transport, NewerMethod>> {
+  extends
+    Omit<Transport, NewerMethod | "get" | "streamValidation">,
+    Added<Pick<Transport, NewerMethod>> {
   /**
    * Reads a session. `call` is `{ sessionId, tenantId, subject, keys, prefix }`, except that a
    * transport written for the first release receives only the session id.

@@ -121,7 +121,7 @@ function fromOversizedRequest(
 }
 
 /**
- * Converts a batch item's status to the error that the same request would have produced by itself.
+ * Converts a stream item's status to the error that the same request would have produced by itself.
  */
 export function fromItemStatus(
   method: string,

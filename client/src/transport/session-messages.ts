@@ -1,12 +1,9 @@
 import * as wire from "@coatcheck/proto";
 
-import { toSessionAuthorityError, unusableReply } from "../base/errors.js";
 import { isSameRevision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
 import type { Naming } from "./owned-session.js";
-import { fromItemStatus } from "./service-error.js";
 import type {
-  BatchReply,
   ValidateCall,
   CreateCall,
   CreateReply,
@@ -98,26 +95,6 @@ export function fromValidateResponse(
     recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
     ended: fromSessionEnd(response.ended),
   };
-}
-
-/** Decodes a batch response. A malformed item fails without affecting the others. */
-export function fromBatchResponse(
-  { items }: wire.BatchValidateSessionsResponse,
-  calls: readonly ValidateCall[],
-): BatchReply {
-  if (items.length !== calls.length) {
-    throw unusableReply(`a batch of ${calls.length} validations returned ${items.length} results`);
-  }
-  return calls.map((call, index) => {
-    const result = items[index]?.result;
-    if (result === undefined) return unusableReply("a batch item has no result");
-    if (result.$case === "status") return fromItemStatus("BatchValidateSessions", result.value);
-    try {
-      return fromValidateResponse(result.value, call);
-    } catch (thrown) {
-      return toSessionAuthorityError(thrown);
-    }
-  });
 }
 
 /** Encodes a TouchSessions request. */

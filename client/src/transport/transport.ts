@@ -320,10 +320,13 @@ export interface Transport {
   /** Validates one token, or checks one session by id on behalf of `follow`. */
   validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply>;
   /**
-   * Validates up to 256 tokens in one call, without retries. If a transport lacks this method, the
-   * SDK calls `validate` for each token.
+   * Validates up to 32 tokens in one call, without retries. The SDK passes it the cache misses of
+   * one partition that start together. If a transport lacks this method, the SDK calls `validate`
+   * for each token.
    */
   validateBatch?(calls: readonly ValidateCall[], options: CallOptions): Promise<BatchReply>;
+  /** Validates one token over a stream. Only the SDK's own gRPC transport has this function. */
+  readonly streamValidation?: (outgoing: OutgoingValidation) => Promise<ValidationReply>;
   /** Reports activity on up to 1,000 sessions. Returns their outcomes in the same order. */
   touch(uses: readonly SessionUse[], options: CallOptions): Promise<readonly ValidationOutcome[]>;
   /**
@@ -389,6 +392,18 @@ export interface ValidateCall {
   /** True if a successful validation counts as activity. */
   readonly touch: boolean;
   readonly minRevision: Revision | undefined;
+}
+
+/** A cache miss to send to the authority. */
+export interface OutgoingValidation {
+  readonly call: ValidateCall;
+  readonly partition: number;
+  /** The time from now until it fails with `timeout`, in ms, including queueing and retries. */
+  readonly deadlineMs: number;
+  /** Called just before each attempt is written. The response belongs to the last one (P-112). */
+  readonly onSend: () => void;
+  /** Called with a response that arrives after the request has failed with `timeout`. */
+  readonly onLate: (reply: ValidationReply) => void;
 }
 
 /** The response or error for each item of a batch, in request order. */

@@ -4,7 +4,7 @@ import type { PendingValidation } from "../cache/verdict.js";
 /** A validation's key, and the request as it was last passed to the transport (P-112). */
 export interface Sending {
   readonly key: string;
-  /** Undefined while the validation is waiting for its batch. */
+  /** Undefined while the validation is queued. */
   request: PendingValidation | undefined;
 }
 

@@ -7,7 +7,6 @@ import {
 import { ageMs, instantOf, type Instant } from "../base/instant.js";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import { Batcher } from "../batching/batcher.js";
 import type { Entry, Facts } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { Hit, PendingValidation } from "../cache/verdict.js";
@@ -16,6 +15,7 @@ import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
 import { traceMiss } from "../tracing/spans.js";
 import type { ValidateCall, Transport } from "../transport/transport.js";
+import { validationSender, type SendValidation } from "../transport/validation-sender.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { settled, tooManyCalls, unusableAnswers } from "./flight-outcome.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
@@ -76,13 +76,13 @@ export class Validator {
   readonly #clock: Clock;
   readonly #flights = new SingleFlight();
   readonly #held: RetryAfterGate;
-  readonly #batcher: Batcher;
+  readonly #send: SendValidation;
 
   constructor(parts: ValidatorParts) {
     this.#parts = parts;
     this.#clock = parts.options.clock;
     this.#held = new RetryAfterGate(this.#clock);
-    this.#batcher = new Batcher(parts.transport, parts.options);
+    this.#send = validationSender(parts.transport, parts.options);
   }
 
   /** The number of requests in flight to the authority. */
@@ -259,36 +259,42 @@ export class Validator {
   }
 
   async #fly(asked: ValidationInput, sending: Sending, touch: boolean): Promise<Arrival> {
-    const { cache, counters, options, watch } = this.#parts;
-    const { tenantId = "", token, digest, followed, minRevision } = asked;
+    const { cache, options, watch } = this.#parts;
+    const { tenantId = "", token, minRevision } = asked;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;
     this.#flights.started();
     try {
-      const answer = await this.#batcher.ask({
+      const answer = await this.#send({
         call: { tenantId, anyTenant, token, followed: nameOf(asked), touch, minRevision },
         partition: partitionOf(asked.sessionId),
         deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2),
         onSend: () => {
           sending.request = cache.ask(asked.sessionId, instantOf(this.#clock));
         },
+        // The caller has given up, but the response can still serve the next one from the cache.
+        onLate: (late) => this.#arrive(asked, sending, late),
       });
-      const { request } = sending;
-      if (request === undefined)
-        throw new Error(
-          "Internal error: a validation response arrived before its request was sent",
-        );
-      if (followed !== undefined) return { request, reply: withSession(answer, followed) };
-      const reply = this.#ifCovered(ofTenant(answer, anyTenant ?? [tenantId]));
-      const refusal = cache.fill(request, { digest, reply }, instantOf(this.#clock));
-      if (refusal !== undefined) countOne(counters.fillsRefused, refusal);
-      this.#parts.onAnswer(request, reply);
-      return { request, reply };
+      return this.#arrive(asked, sending, answer);
     } catch (thrown) {
       this.#held.note(sending.key, toSessionAuthorityError(thrown));
       throw thrown;
     } finally {
       this.#flights.ended(sending);
     }
+  }
+
+  /** Pairs a response with the request as it was sent, and caches it if that is safe. */
+  #arrive(asked: ValidationInput, { request }: Sending, answer: ValidationReply): Arrival {
+    const { cache, counters, options } = this.#parts;
+    const { tenantId, digest, followed } = asked;
+    if (request === undefined)
+      throw new Error("Internal error: a validation response arrived before its request was sent");
+    if (followed !== undefined) return { request, reply: withSession(answer, followed) };
+    const reply = this.#ifCovered(ofTenant(answer, tenantId ? [tenantId] : options.tenantIds));
+    const refusal = cache.fill(request, { digest, reply }, instantOf(this.#clock));
+    if (refusal !== undefined) countOne(counters.fillsRefused, refusal);
+    this.#parts.onAnswer(request, reply);
+    return { request, reply };
   }
 
   /**

@@ -1,5 +1,5 @@
 // The schedules of `test/schedules` drive the cache alone. These drive a whole client, with its
-// lanes and shared questions, through calls that are late, fail, or are overtaken by revocations.
+// batches and shared requests, through calls that are late, fail, or are overtaken by revocations.
 
 import type { ValidationReply } from "#client/base/session.js";
 import { sessionIdOf } from "#client/base/token.js";

@@ -53,8 +53,8 @@ function wordOf(answer: Validation): string {
   return answer.kind === "unavailable" ? answer.reason : answer.session.sessionId;
 }
 
-describe("batches of the SDK", () => {
-  it("answer each caller for its own token and tenant, in one call", async () => {
+describe("streamed validations of the SDK", () => {
+  it("answer each caller for its own token and tenant, on one stream", async () => {
     const { client, authority } = await start();
     const acme = client.tenant("acme");
     const made = await Promise.all([1, 2, 3].map(() => acme.create({ subject: "ada" })));
@@ -66,7 +66,7 @@ describe("batches of the SDK", () => {
     ]);
     expect(answers.map(wordOf)).toEqual([...ids.map(() => "not-found"), ...ids, ...ids]);
     const metrics = await (await fetch(`http://${authority.metricsAddress ?? ""}/metrics`)).text();
-    expect(metrics).toMatch(/_count\{[^}]*BatchValidateSessions[^}]*\} 1$/m);
+    expect(metrics).toMatch(/_count\{[^}]*StreamValidations[^}]*\} 1$/m);
   });
 
   it("leave fifteen partitions unaffected while one is frozen", async () => {
@@ -82,14 +82,14 @@ describe("batches of the SDK", () => {
     expect(await frozen).toEqual(["not-found"]);
   });
 
-  it("are asked again one by one where the store fails them", async () => {
+  it("fail only the item that the store fails", async () => {
     const { intercept, ask } = await start();
     let asked = 0;
     intercept.before = () => {
       asked += 1;
-      if (asked <= 3) throw new Error("a corrupt record");
+      if (asked === 1) throw new Error("a corrupt record");
     };
-    expect(await ask([0], 3)).toEqual(["not-found"]);
+    expect(await ask([0], 3)).toEqual(["internal", "not-found"]);
   });
 
   it("tell the refusal of an item to its caller alone", async () => {

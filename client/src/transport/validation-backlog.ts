@@ -1,0 +1,89 @@
+import type { Span } from "@opentelemetry/api";
+
+import type { SessionAuthorityError } from "../base/errors.js";
+import { PARTITION_COUNT } from "../base/revision.js";
+import type { ValidationReply } from "../base/session.js";
+import type { OutgoingValidation } from "./transport.js";
+
+/**
+ * The fraction of its deadline that the oldest request of a partition may have waited before the
+ * newest requests are sent first.
+ */
+const STANDING_FRACTION = 0.1;
+
+/** A validation that is queued, waiting for a retry or outstanding on a stream. */
+export interface PendingItem {
+  readonly outgoing: OutgoingValidation;
+  /** The deadline, on the monotonic clock. */
+  readonly endsAtMs: number;
+  /** The caller's span. It is saved because the item is written in another caller's context. */
+  readonly parents: readonly Span[] | undefined;
+  readonly resolve: (reply: ValidationReply) => void;
+  readonly reject: (error: SessionAuthorityError) => void;
+  /** The number of attempts that have failed. */
+  failures: number;
+  /** True if a failed attempt may have taken effect (P-87). */
+  isUnknown: boolean;
+}
+
+/**
+ * The validations that wait for credit, in one queue per partition (P-114).
+ *
+ * A queue is first in, first out until it stands. Then the newest request goes first: under
+ * sustained overload, the oldest would always be sent just before its deadline and answered too
+ * late.
+ */
+export class ValidationBacklog {
+  readonly #queues = Array.from({ length: PARTITION_COUNT }, (): PendingItem[] => []);
+  #size = 0;
+  /** The partition that was served last. */
+  #turn = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  add(item: PendingItem): void {
+    this.#queues[item.outgoing.partition]?.push(item);
+    this.#size += 1;
+  }
+
+  /** Removes the next item of the next partition that `stream` admits; undefined if there is none. */
+  take(stream: { admits(partition: number): boolean }, nowMs: number): PendingItem | undefined {
+    for (let tried = 0; tried < PARTITION_COUNT && this.#size > 0; tried += 1) {
+      this.#turn = (this.#turn + 1) % PARTITION_COUNT;
+      const queue = this.#queues[this.#turn];
+      const oldest = queue?.[0];
+      if (queue === undefined || oldest === undefined || !stream.admits(this.#turn)) continue;
+      this.#size -= 1;
+      const isStanding =
+        oldest.endsAtMs - nowMs < oldest.outgoing.deadlineMs * (1 - STANDING_FRACTION);
+      return isStanding ? queue.pop() : queue.shift();
+    }
+    return undefined;
+  }
+
+  /** Removes and returns the items whose deadline is at or before `untilMs`. */
+  removeDue(untilMs: number): PendingItem[] {
+    const due: PendingItem[] = [];
+    for (const queue of this.#queues) {
+      let kept = 0;
+      for (const item of queue) {
+        if (item.endsAtMs <= untilMs) due.push(item);
+        else queue[kept++] = item;
+      }
+      queue.length = kept;
+    }
+    this.#size -= due.length;
+    return due;
+  }
+
+  /** Returns the earliest deadline; infinity if the backlog is empty. */
+  nextDeadlineMs(): number {
+    let nextMs = Infinity;
+    for (const queue of this.#queues) {
+      for (const { endsAtMs } of queue) nextMs = Math.min(nextMs, endsAtMs);
+    }
+    return nextMs;
+  }
+}

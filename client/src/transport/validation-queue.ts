@@ -1,0 +1,258 @@
+import type { SessionServiceClient } from "@coatcheck/proto";
+import { status as Code } from "@grpc/grpc-js";
+
+import type { Clock, Timer } from "../base/clock.js";
+import {
+  SessionAuthorityError,
+  toSessionAuthorityError,
+  type FailureReason,
+} from "../base/errors.js";
+import { isShed, retryAfterMsOf } from "../base/retry-after.js";
+import type { ValidationReply } from "../base/session.js";
+import { activeSpans } from "../tracing/spans.js";
+import { asKnown, withRetries } from "./retry.js";
+import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
+import type { CallParts } from "./unary-call.js";
+import { ValidationBacklog, type PendingItem } from "./validation-backlog.js";
+import { expiredInQueue, ValidationStream, type StreamEnd } from "./validation-stream.js";
+
+const ATTEMPTS_MAX = 3;
+const BACKOFF_STEP_MS = 20;
+
+/** The failure reasons of an older authority, or of a proxy with a method allowlist. */
+const UNSUPPORTED: ReadonlySet<FailureReason> = new Set<FailureReason>([
+  "not-implemented",
+  "caller-not-allowed",
+  "invalid-field",
+]);
+
+/** How long unary calls are used after a stream was refused as unsupported, or otherwise, in ms. */
+const UNSUPPORTED_PAUSE_MS = 60_000;
+const REFUSED_PAUSE_MS = 2_000;
+
+/**
+ * The number of items that delay the next check for expired ones by 1 ms. A check visits all items,
+ * so this bounds its share of the CPU.
+ */
+const ITEMS_PER_MS = 500;
+
+/** Makes one attempt at a unary validation call. */
+type Unary = (call: ValidateCall, options: CallOptions) => Promise<ValidationReply>;
+
+/**
+ * Sends validations over a StreamValidations call. It queues them until there is credit, enforces
+ * their deadlines, retries them, replaces streams and falls back to unary calls (P-111 to P-117).
+ */
+export class ValidationQueue {
+  readonly #parts: CallParts<SessionServiceClient>;
+  readonly #unary: Unary;
+  readonly #clock: Clock;
+  readonly #backlog = new ValidationBacklog();
+  /** The current stream, and the retired ones that have not ended yet. */
+  readonly #streams = new Set<ValidationStream>();
+  #current: ValidationStream | undefined;
+  /** The items that wait for a retry, by the timer that starts it. */
+  readonly #retries = new Map<Timer, readonly PendingItem[]>();
+  #expiry: Timer | undefined;
+  #expiryAtMs = Infinity;
+  #isFlushDue = false;
+  /** Unary calls are used until this time on the monotonic clock. */
+  #unaryUntilMs = -Infinity;
+  /** True if the last stream that ended reached a peer but got no response. */
+  #wasDropped = false;
+
+  constructor(parts: CallParts<SessionServiceClient>, unary: Unary) {
+    this.#parts = parts;
+    this.#unary = unary;
+    this.#clock = parts.retries.clock;
+    parts.open.add(() => {
+      this.#close();
+    });
+  }
+
+  /** Sends one validation. Rejects with a `SessionAuthorityError`. */
+  send(outgoing: OutgoingValidation): Promise<ValidationReply> {
+    const nowMs = this.#clock.monotonicMs();
+    const endsAtMs = nowMs + outgoing.deadlineMs;
+    const parents = this.#parts.tracer && activeSpans();
+    return new Promise((resolve, reject) => {
+      const item = { outgoing, endsAtMs, parents, resolve, reject, failures: 0, isUnknown: false };
+      if (nowMs < this.#unaryUntilMs || this.#parts.open.isClosed) this.#sendUnary(item);
+      else this.#enqueue(item);
+    });
+  }
+
+  #enqueue(item: PendingItem): void {
+    this.#backlog.add(item);
+    this.#expireBy(item.endsAtMs);
+    this.#flushSoon();
+  }
+
+  /** Sends the backlog at the end of this turn of the event loop. */
+  #flushSoon(): void {
+    if (this.#isFlushDue || this.#backlog.size === 0) return;
+    this.#isFlushDue = true;
+    setImmediate(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    this.#isFlushDue = false;
+    if (this.#backlog.size === 0) return;
+    try {
+      if (this.#usableStream().write(this.#backlog)) this.#flushSoon();
+    } catch (thrown) {
+      // grpc-js throws if the channel is closed. An exception here would crash the process.
+      const error = toSessionAuthorityError(thrown);
+      for (const item of this.#backlog.removeDue(Infinity)) item.reject(error);
+    }
+  };
+
+  #usableStream(): ValidationStream {
+    if (this.#current?.isUsable === true) return this.#current;
+    this.#current?.retire();
+    this.#current = new ValidationStream(this.#parts, {
+      onFailure: (item, error) => {
+        this.#sendUnary(item, error);
+      },
+      onResponse: () => {
+        this.#wasDropped = false;
+        this.#flushSoon();
+      },
+      onEnd: (stream, end) => {
+        this.#onStreamEnd(stream, end);
+      },
+    });
+    this.#streams.add(this.#current);
+    return this.#current;
+  }
+
+  #expireBy(atMs: number): void {
+    if (atMs >= this.#expiryAtMs) return;
+    this.#expiry?.cancel();
+    this.#expiryAtMs = atMs;
+    // The stream's call keeps the process alive.
+    this.#expiry = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), this.#expire);
+  }
+
+  readonly #expire = (): void => {
+    const nowMs = this.#clock.monotonicMs();
+    this.#expiryAtMs = Infinity;
+    for (const item of this.#backlog.removeDue(nowMs)) item.reject(expiredInQueue(item));
+    let nextMs = this.#backlog.nextDeadlineMs();
+    for (const stream of this.#streams) nextMs = Math.min(nextMs, stream.expire(nowMs));
+    this.#expireBy(Math.max(nextMs, nowMs + Math.floor(this.#backlog.size / ITEMS_PER_MS)));
+    // The expired items may have made the stream unusable.
+    this.#flushSoon();
+  };
+
+  #onStreamEnd(stream: ValidationStream, { error, items, wasAccepted }: StreamEnd): void {
+    this.#streams.delete(stream);
+    const isCurrent = stream === this.#current;
+    if (isCurrent) this.#current = undefined;
+    // If a stream cannot be opened, the queued items would fail in the same way.
+    if (isCurrent && !wasAccepted) items = [...items, ...this.#backlog.removeDue(Infinity)];
+    this.#flushSoon();
+    const pauseMs = wasAccepted ? 0 : this.#pauseMsAfter(error);
+    if (pauseMs > 0) {
+      this.#unaryUntilMs = this.#clock.monotonicMs() + pauseMs;
+      for (const item of items) this.#sendUnary(item);
+    } else if (items.length > 0) {
+      this.#retry(items, wasAccepted ? asRetryable(error) : error);
+    }
+  }
+
+  /** Returns how long to use unary calls after a stream ended without a response (P-117). */
+  #pauseMsAfter(error: SessionAuthorityError): number {
+    if (UNSUPPORTED.has(error.reason)) return UNSUPPORTED_PAUSE_MS;
+    // If the authority is shedding load, unary calls would only add to it.
+    if (isShed(error) || error.reason === "closed") return 0;
+    if (!error.retryable) return Math.max(REFUSED_PAUSE_MS, retryAfterMsOf(error));
+    if (error.reason !== "unreachable" || error.applied === "no") return 0;
+    // One such failure is a lost connection. Two in a row suggest a proxy that cannot carry streams.
+    const isRepeated = this.#wasDropped;
+    this.#wasDropped = true;
+    return isRepeated ? REFUSED_PAUSE_MS : 0;
+  }
+
+  /**
+   * Queues the items of a broken stream again after a backoff, or fails those that may not be
+   * retried (P-86). The stream costs the retry budget one token, however many items it had.
+   */
+  #retry(items: readonly PendingItem[], error: SessionAuthorityError): void {
+    const { budget, randomness } = this.#parts.retries;
+    const mayRetry = error.retryable && !this.#parts.open.isClosed && budget.spend();
+    const stepMs = BACKOFF_STEP_MS * (1 + (items[0]?.failures ?? 0));
+    const backoffMs = Math.max(randomness.fraction() * stepMs, retryAfterMsOf(error));
+    const retryAtMs = this.#clock.monotonicMs() + backoffMs;
+    const again: PendingItem[] = [];
+    for (const item of items) {
+      item.failures += 1;
+      item.isUnknown ||= error.applied === "unknown";
+      if (mayRetry && item.failures < ATTEMPTS_MAX && retryAtMs < item.endsAtMs) again.push(item);
+      else item.reject(asKnown(error, item.isUnknown));
+    }
+    if (again.length === 0) return;
+    const timer = this.#clock.setTimer(
+      backoffMs,
+      () => {
+        this.#retries.delete(timer);
+        for (const item of again) this.#enqueue(item);
+      },
+      "keeps-alive",
+    );
+    this.#retries.set(timer, again);
+  }
+
+  /**
+   * Completes an item with unary calls. `failure` is the item's result on a stream, and counts as
+   * the first attempt. Unlike a stream, a unary retry goes to the next authority instance (P-113).
+   */
+  #sendUnary(item: PendingItem, failure?: SessionAuthorityError): void {
+    const { outgoing, parents } = item;
+    const leftMs = item.endsAtMs - this.#clock.monotonicMs();
+    if (leftMs <= 0) {
+      item.reject(failure ?? expiredInQueue(item));
+      return;
+    }
+    let first = failure;
+    withRetries(this.#parts.retries, leftMs, async (deadlineMs) => {
+      const known = first;
+      first = undefined;
+      if (known !== undefined) throw known;
+      outgoing.onSend();
+      return await this.#unary(outgoing.call, { deadlineMs, parents });
+    }).then(item.resolve, (thrown: unknown) => {
+      item.reject(asKnown(toSessionAuthorityError(thrown), item.isUnknown));
+    });
+  }
+
+  #close(): void {
+    const message = "Cannot validate the token: the client was closed";
+    const error = new SessionAuthorityError({ reason: "closed", applied: "unknown", message });
+    this.#expiry?.cancel();
+    for (const item of this.#backlog.removeDue(Infinity)) item.reject(error);
+    for (const stream of this.#streams) stream.end(error, Code.CANCELLED);
+    for (const [timer, items] of this.#retries) {
+      timer.cancel();
+      for (const item of items) item.reject(error);
+    }
+  }
+}
+
+/**
+ * Makes the error of a stream that broke retryable. Its status describes the stream, such as a reset
+ * by a proxy, and says nothing about the items.
+ */
+function asRetryable(error: SessionAuthorityError): SessionAuthorityError {
+  if (error.retryable) return error;
+  const { reason, message, retryAfterMs, metadata } = error;
+  return new SessionAuthorityError({
+    // `cancelled` would claim that the caller gave up.
+    reason: reason === "cancelled" ? "unreachable" : reason,
+    applied: "unknown",
+    message,
+    retryable: true,
+    retryAfterMs,
+    metadata,
+  });
+}

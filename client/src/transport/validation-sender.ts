@@ -1,0 +1,80 @@
+import type { Clock } from "../base/clock.js";
+import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
+import { isShed } from "../base/retry-after.js";
+import type { ValidationReply } from "../base/session.js";
+import type { OutgoingValidation, Transport } from "./transport.js";
+
+/** The largest batch that a custom transport receives. */
+const BATCH_ITEMS_MAX = 32;
+
+/** Sends one cache miss to the authority. Rejects with a `SessionAuthorityError`. */
+export type SendValidation = (outgoing: OutgoingValidation) => Promise<ValidationReply>;
+
+/** The client options that decide how validations are sent. */
+interface SenderOptions {
+  readonly clock: Clock;
+  readonly batching: boolean;
+  /** The custom transport, if the application passed one. */
+  readonly transport: Transport | undefined;
+}
+
+/** Chooses how cache misses are sent: over a stream, in a custom transport's batches, or singly. */
+export function validationSender(transport: Transport, options: SenderOptions): SendValidation {
+  const { batching, clock } = options;
+  if (batching && options.transport === undefined && transport.streamValidation !== undefined) {
+    return transport.streamValidation;
+  }
+  if (batching && transport.validateBatch !== undefined) return batchSender(transport, clock);
+  return (outgoing) => sendAlone(transport, outgoing, outgoing.deadlineMs);
+}
+
+async function sendAlone(
+  transport: Transport,
+  { call, onSend }: OutgoingValidation,
+  deadlineMs: number,
+): Promise<ValidationReply> {
+  onSend();
+  return await transport.validate(call, { deadlineMs });
+}
+
+/** Passes the misses of one partition that start in the same tick to `validateBatch`. */
+function batchSender(transport: Transport, clock: Clock): SendValidation {
+  const forming = new Map<number, ReturnType<typeof startBatch>>();
+
+  function startBatch(partition: number) {
+    const items: OutgoingValidation[] = [];
+    const replies = Promise.resolve().then(async () => {
+      forming.delete(partition);
+      if (items.length === 1) return undefined;
+      for (const { onSend } of items) onSend();
+      const deadlineMs = Math.min(...items.map((item) => item.deadlineMs));
+      const calls = items.map(({ call }) => call);
+      return await transport.validateBatch?.(calls, { deadlineMs });
+    });
+    return { items, replies: replies.catch(toSessionAuthorityError) };
+  }
+
+  return async (outgoing) => {
+    const { call, partition, deadlineMs } = outgoing;
+    // A batch does not accept `anyTenant`, and with `minRevision` one item would delay the others.
+    if (call.anyTenant !== undefined || call.minRevision !== undefined) {
+      return await sendAlone(transport, outgoing, deadlineMs);
+    }
+    const endsAtMs = clock.monotonicMs() + deadlineMs;
+    let batch = forming.get(partition);
+    if (batch === undefined || batch.items.length === BATCH_ITEMS_MAX) {
+      forming.set(partition, (batch = startBatch(partition)));
+    }
+    const index = batch.items.push(outgoing) - 1;
+    const replies = await batch.replies;
+    const reply = replies instanceof SessionAuthorityError ? replies : replies?.[index];
+    const leftMs = endsAtMs - clock.monotonicMs();
+    if (reply instanceof SessionAuthorityError) {
+      // A failed batch says nothing about its items, unless the authority is shedding load.
+      const mayRetry =
+        reply === replies ? !isShed(reply) : reply.retryable || reply.reason === "internal";
+      if (!mayRetry || leftMs <= deadlineMs / 10) throw reply;
+    } else if (reply !== undefined) return reply;
+    return await sendAlone(transport, outgoing, Math.max(1, leftMs));
+  };
+}
