@@ -41,7 +41,8 @@ export const ARROWS = {
     "watch/stream": ["base", "session", "store", "watch/tail"],
     "watch/sync": ["base", "session", "store", "watch/tail", "watch/stream"],
     callers: [],
-    transport: ["base"],
+    backpressure: ["base"],
+    transport: ["base", "backpressure"],
     telemetry: ["base", "session", "store"],
     configuration: ["base", "session", "callers", "store/redis/link", "transport"],
     "configuration/environment": ["base", "session", "transport", "telemetry", "configuration"],
@@ -51,7 +52,7 @@ export const ARROWS = {
     "rpc/rules": ["session", "store", "codec", "rpc/wire"],
     "rpc/admission": [
       ...["base", "session", "store", "store/commands", "callers", "transport"],
-      ...["rpc/wire", "rpc/rules"],
+      ...["backpressure", "rpc/wire", "rpc/rules"],
     ],
     "rpc/calls": [
       "tracing",

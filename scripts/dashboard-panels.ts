@@ -211,6 +211,13 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       queries: { "{{source}}": `max by (source) (${of("coatcheck_load_ratio")})` },
     },
     {
+      title: "Throttled clients",
+      description:
+        "Connections and validation streams whose calls are held back because an instance is at its capacity.",
+      unit: "short",
+      queries: { "{{instance}}": `max by (instance) (${of("coatcheck_throttled_clients")})` },
+    },
+    {
       title: "CPU usage",
       description:
         "CPU usage of each instance as a share of one core. An instance can use about one core.",

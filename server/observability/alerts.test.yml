@@ -97,6 +97,24 @@ tests:
                 that Redis accepts writes and that the instance has enough CPU.
               runbook: docs/operations/runbook.md#coatcheckfeedold
 
+  - name: "CoatcheckThrottling: two short bursts, then most of the time"
+    interval: 1m
+    input_series:
+      - series: coatcheck_throttled_clients{job="coatcheck", instance="a"}
+        values: 0x5 40 0 0 40 0 40 40 0 40x6
+    alert_rule_test:
+      - { alertname: CoatcheckThrottling, eval_time: 10m, exp_alerts: [] }
+      - alertname: CoatcheckThrottling
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: coatcheck, instance: a }
+            exp_annotations:
+              summary: An authority instance is at its capacity
+              description: >-
+                It makes clients hold calls back, and those calls may time out in the client. Add
+                instances, or check Redis if the instance has CPU to spare.
+              runbook: docs/operations/runbook.md#coatcheckthrottling
+
   - name: "CoatcheckClientsInJeopardy: 1 of 10, then 2, beside clients that never validate"
     interval: 1m
     input_series:

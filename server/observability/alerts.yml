@@ -48,6 +48,17 @@ groups:
             Redis accepts writes and that the instance has enough CPU.
           runbook: docs/operations/runbook.md#coatcheckfeedold
 
+      - alert: CoatcheckThrottling
+        expr: quantile_over_time(0.5, coatcheck_throttled_clients[5m]) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: An authority instance is at its capacity
+          description: >-
+            It makes clients hold calls back, and those calls may time out in the client. Add
+            instances, or check Redis if the instance has CPU to spare.
+          runbook: docs/operations/runbook.md#coatcheckthrottling
+
       - alert: CoatcheckClientsInJeopardy
         expr: >-
           sum by (job) (coatcheck_client_state{state="jeopardy"})

@@ -1,12 +1,14 @@
 import { AdminServiceService, RevocationServiceService } from "@coatcheck/proto";
 import { Server } from "@grpc/grpc-js";
+import { service as healthService } from "grpc-health-check";
 
 import { Turns } from "../base/turns.js";
 import { encryptingStore } from "../codec/encrypting-store.js";
 import { createAdminService } from "../rpc/admin/admin-service.js";
+import { callKinds } from "../rpc/admission/call-kinds.js";
 import { HEADER_LIST_BYTES_MAX } from "../rpc/admission/metadata-limit.js";
 import { readable } from "../rpc/admission/readable.js";
-import { refuseLargeMetadata } from "../rpc/calls/refuse-large-metadata.js";
+import { refuseLargeMetadata, shedQueued } from "../rpc/calls/refuse-early.js";
 import { refuseUnauthenticated } from "../rpc/calls/refuse-unauthenticated.js";
 import { createMigrationHandlers } from "../rpc/migration/migration-handlers.js";
 import { addReflection } from "../rpc/probes/reflection.js";
@@ -117,14 +119,23 @@ const WATCH = RevocationServiceService.watchRevocations.path;
 
 /** Returns the checks that limit connections and calls before grpc-js processes them. */
 export function listenerGuards({ guards, limits, calls, clock }: AuthorityParts): ListenerGuards {
-  const { connections, held, metadata } = guards;
+  const { connections, held, metadata, backpressure, overload } = guards;
+  const services = [
+    sessionServiceDefinition,
+    RevocationServiceService,
+    AdminServiceService,
+    healthService,
+  ];
   return {
     connections,
     held,
+    backpressure,
     clock,
     connectionsMax: limits.connectionsMax,
     headBytesMax: HEADER_LIST_BYTES_MAX,
     isWatch: (path) => path === WATCH,
     refuse: refuseLargeMetadata(metadata, calls.meter),
+    shed: shedQueued(overload, calls.meter),
+    kindOf: callKinds(services.flatMap((service) => Object.values(service))),
   };
 }

@@ -124,7 +124,11 @@ export function buildParts(options: AuthorityOptions): AuthorityParts {
     validationStreams: new ItemStreams({
       clock: systemClock,
       limits,
-      credit: () => OUTSTANDING_MAX,
+      credit: (stream) => {
+        const { budget } = guards.backpressure;
+        budget.use(stream);
+        return Math.min(OUTSTANDING_MAX, budget.slotsOf(stream.callerKey));
+      },
     }),
     waits: new RevocationWaits({ store, clock: systemClock, waitingMax: WAITING_MAX }),
     deployment: new DeploymentId(store),

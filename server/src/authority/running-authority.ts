@@ -157,7 +157,9 @@ export class RunningAuthority implements Authority {
   /** Resolves when the last validation stream or unary call has had time to send its response. */
   async #answered(): Promise<void> {
     await this.#parts.validationStreams.drain();
-    await this.#parts.guards.overload.idle();
+    const { backpressure, overload } = this.#parts.guards;
+    while (backpressure.queue.size > 0) await sleep(ANSWER_GRACE_MS);
+    await overload.idle();
     await sleep(ANSWER_GRACE_MS);
   }
 

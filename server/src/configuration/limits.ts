@@ -53,7 +53,16 @@ const definitions = {
     min: 1,
     max: 4096,
     unit: "Concurrent calls on one connection (HTTP/2 streams)",
-    meaning: "Further calls wait in the client",
+    meaning:
+      "Further calls wait in the client. [Backpressure](#backpressure) lowers the limit under load. A connection always has one free slot beside its streaming calls",
+  },
+  queueDelayTargetMs: {
+    ...off,
+    default: 50,
+    max: 10_000,
+    unit: "The time that calls wait inside the instance before they are processed",
+    meaning:
+      "[Backpressure](#backpressure) lowers the number of calls and stream items that clients may send at once, so that the rest wait in the clients",
   },
   metadataBytesMax: {
     default: 8192,
@@ -354,6 +363,7 @@ function mapLimits<Value>(
     connectionsMax: at("connectionsMax"),
     connectionsPerCallerMax: at("connectionsPerCallerMax"),
     streamsPerConnectionMax: at("streamsPerConnectionMax"),
+    queueDelayTargetMs: at("queueDelayTargetMs"),
     metadataBytesMax: at("metadataBytesMax"),
     transferWaitMaxMs: at("transferWaitMaxMs"),
     heldBytesPerConnectionMax: at("heldBytesPerConnectionMax"),

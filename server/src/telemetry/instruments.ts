@@ -305,6 +305,33 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     read: ({ loadShares }) => each(loadShares),
   },
   {
+    name: "coatcheck_queue_delay_seconds",
+    kind: "gauge",
+    unit: "s",
+    labels: [],
+    meaning:
+      "How long the oldest call in the instance's queue has waited. Call durations do not include this wait",
+    read: ({ queueDelayMs }) => [[queueDelayMs / 1000]],
+  },
+  {
+    name: "coatcheck_concurrency_budget",
+    kind: "gauge",
+    unit: "{call}",
+    labels: [],
+    meaning:
+      "Calls and stream items that the instance currently accepts at once. It falls while delays exceed `queue_delay_target`",
+    read: ({ concurrencyBudget }) => [[concurrencyBudget]],
+  },
+  {
+    name: "coatcheck_throttled_clients",
+    kind: "gauge",
+    unit: "{client}",
+    labels: [],
+    meaning:
+      "Connections and validation streams that use more than half of their share of the concurrency budget. Their further calls probably wait in the client",
+    read: ({ throttledClients }) => [[throttledClients]],
+  },
+  {
     name: "coatcheck_connections",
     kind: "gauge",
     unit: "{connection}",

@@ -24,6 +24,11 @@ export interface MetricsSnapshot {
   readonly callsInFlight: number;
   /** The load as a fraction of its limit, for each source of load. */
   readonly loadShares: Counts;
+  /** How long the oldest queued call has waited, in ms. */
+  readonly queueDelayMs: number;
+  readonly concurrencyBudget: number;
+  /** The connections and validation streams that backpressure is limiting. */
+  readonly throttledClients: number;
   readonly connections: number;
   readonly heldBytes: number;
   readonly outcomes: Counts;

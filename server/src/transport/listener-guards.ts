@@ -8,6 +8,8 @@ import { Server as NetServer, type Socket } from "node:net";
 
 import type { Server as GrpcServer } from "@grpc/grpc-js";
 
+import type { Backpressure } from "../backpressure/backpressure.js";
+import type { CallKind } from "../backpressure/stream-limit.js";
 import type { Clock } from "../base/clock.js";
 import type { Connections } from "./connections.js";
 import type { HeldBytes } from "./held-bytes.js";
@@ -33,6 +35,7 @@ interface RequestHead {
 export interface ListenerGuards {
   readonly connections: Connections;
   readonly held: HeldBytes;
+  readonly backpressure: Backpressure;
   readonly clock: Clock;
   readonly connectionsMax: number;
   /** The HTTP/2 header list size limit that is advertised to peers, in bytes. */
@@ -41,6 +44,9 @@ export interface ListenerGuards {
   readonly isWatch: (path: string) => boolean;
   /** Rejects a call based on its headers and returns true, or returns false to let it continue. */
   readonly refuse: (stream: ServerHttp2Stream, head: RequestHead) => boolean;
+  /** Rejects a call that cannot be started in time. */
+  readonly shed: (stream: ServerHttp2Stream, path: string) => void;
+  readonly kindOf: (path: string) => CallKind;
 }
 
 /** The arguments of the event "stream". */
@@ -104,6 +110,17 @@ function guardCalls(listener: Http2Server, parts: ListenerGuards): void {
       if (!parts.isWatch(path)) transfer.countReply();
     }
     if (parts.refuse(stream, { path, rawHeaders })) return;
-    for (const handler of handlers) handler(...event);
+    parts.backpressure.admit({
+      stream,
+      headers,
+      kind: parts.kindOf(path),
+      callerKey: connection?.owner ?? "",
+      start: () => {
+        for (const handler of handlers) handler(...event);
+      },
+      refuse: () => {
+        parts.shed(stream, path);
+      },
+    });
   });
 }

@@ -11,7 +11,7 @@ import { weigh } from "./weights.js";
  * continue or throws the error that the caller receives.
  *
  * 1. Metadata size: oversized metadata is rejected as soon as it arrives, for every method
- *    (metadata-limit.ts, calls/refuse-large-metadata.ts). From then on the call's bytes are counted
+ *    (metadata-limit.ts, calls/refuse-early.ts). From then on the call's bytes are counted
  *    (transport/transfers.ts).
  * 2. Decoding: a request that cannot be decoded is rejected (readable.ts).
  * 3. Authentication: the certificate or service key identifies the caller (authentication.ts), and

@@ -35,12 +35,12 @@ export class StandingDelay {
 /** Watches how late the timers of this process run. */
 export class EventLoopDelay {
   readonly #clock: Clock;
-  readonly #onSample: () => void;
+  readonly #onSample: (latenessMs: number) => void;
   readonly #lateness = new StandingDelay();
   #timer: Timer | undefined;
 
-  /** `onSample` is called after each sample. */
-  constructor(clock: Clock, onSample: () => void) {
+  /** `onSample` is called with each sample. */
+  constructor(clock: Clock, onSample: (latenessMs: number) => void) {
     this.#clock = clock;
     this.#onSample = onSample;
   }
@@ -54,8 +54,9 @@ export class EventLoopDelay {
   start(): void {
     const dueMs = this.#clock.monotonicMs() + SAMPLE_MS;
     this.#timer = this.#clock.setTimer(SAMPLE_MS, () => {
-      this.#lateness.add(Math.max(0, this.#clock.monotonicMs() - dueMs));
-      this.#onSample();
+      const latenessMs = Math.max(0, this.#clock.monotonicMs() - dueMs);
+      this.#lateness.add(latenessMs);
+      this.#onSample(latenessMs);
       this.start();
     });
   }

@@ -1,3 +1,4 @@
+import { Backpressure, type BackpressureLimits } from "../../backpressure/backpressure.js";
 import { type Clock, systemClock } from "../../base/clock.js";
 import { type ConnectionLimits, Connections } from "../../transport/connections.js";
 import { HeldBytes, type HeldBytesLimits } from "../../transport/held-bytes.js";
@@ -9,7 +10,8 @@ import { Overload, type OverloadLimits } from "./overload.js";
 import { type RateLimitSettings, RateLimits } from "./rate-limits.js";
 
 /** The limits that `Guards` enforces. */
-interface GuardLimits extends OverloadLimits, RateLimitSettings, ConnectionLimits, HeldBytesLimits {
+interface GuardLimits
+  extends BackpressureLimits, OverloadLimits, RateLimitSettings, ConnectionLimits, HeldBytesLimits {
   readonly metadataBytesMax: number;
   /** The maximum number of streams per caller and address, or 0 for no limit. */
   readonly streamsPerPeerMax: number;
@@ -17,6 +19,7 @@ interface GuardLimits extends OverloadLimits, RateLimitSettings, ConnectionLimit
 
 /** Holds the limiters that protect the process from a single caller and from the total load. */
 export class Guards {
+  readonly backpressure: Backpressure;
   readonly overload: Overload;
   readonly rates: RateLimits;
   readonly streams: HeldStreams;
@@ -29,12 +32,15 @@ export class Guards {
   readonly #storeWait = new StandingDelay();
 
   /**
-   * `clock` times calls, whereas event loop delay always uses the system clock. `storeWaitMs`
+   * `clock` times calls, whereas delays are always measured with the system clock. `storeWaitMs`
    * returns the store's lowest recent response time.
    */
   constructor(limits: GuardLimits, clock: Clock, storeWaitMs: () => number) {
-    this.#delay = new EventLoopDelay(systemClock, () => {
-      this.#storeWait.add(storeWaitMs());
+    this.backpressure = new Backpressure(limits, systemClock);
+    this.#delay = new EventLoopDelay(systemClock, (eventLoopMs) => {
+      const storeMs = storeWaitMs();
+      this.#storeWait.add(storeMs);
+      this.backpressure.sample({ eventLoopMs, storeMs });
       this.overload.update();
     });
     this.overload = new Overload(limits, {

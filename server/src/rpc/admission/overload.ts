@@ -14,9 +14,9 @@ import {
  *
  * The load is the highest of four ratios, each relative to its limit: calls in flight, their total
  * weight, event loop delay and store latency. The weight limit also bounds the work queued in the
- * store, which matters because one overdue store reply blocks all further store calls. Calls are
- * never queued here. Each is either processed or rejected at once with a retry delay, and a
- * rejection costs microseconds.
+ * store, which matters because one overdue store reply blocks all further store calls. Each call is
+ * either processed or rejected at once with a retry delay. A rejection costs about as much as a
+ * validation, so this is the last resort for load that backpressure cannot hold back.
  *
  * As the load rises, classes of calls are shed in the order given in shedding-order.ts, and as it
  * falls they return in reverse order. Revocations and Syncs are shed only because of the number of
@@ -126,20 +126,21 @@ export class Overload {
   /** Throws OVERLOADED or RATE_LIMITED if there is currently no capacity for the call. */
   requireCapacity(path: string, caller: string): void {
     this.update();
-    // A method that is missing from the table gets the lowest priority.
-    const sheddingClass = SHEDDING_CLASS_OF[path] ?? "list";
+    const sheddingClass = classOf(path);
     if (this.#level > 0 && SHEDDING_CLASSES.indexOf(sheddingClass) < this.#level) {
-      countOne(this.counters.shed, path.slice(1));
-      throw new RpcError(
-        "OVERLOADED",
-        "The authority instance is overloaded and did not process the call; retry after a delay",
-        {
-          metadata: { shed: sheddingClass },
-          retryAfterMs: retryAfterMs(),
-        },
-      );
+      throw this.shed(path);
     }
     this.#requireShare(sheddingClass, caller);
+  }
+
+  /** Counts a call as shed and returns its OVERLOADED error. */
+  shed(path: string): RpcError {
+    countOne(this.counters.shed, path.slice(1));
+    return new RpcError(
+      "OVERLOADED",
+      "The authority instance is overloaded and did not process the call; retry after a delay",
+      { metadata: { shed: classOf(path) }, retryAfterMs: retryAfterMs() },
+    );
   }
 
   /**
@@ -221,6 +222,11 @@ export class Overload {
   #weightForCaller(weight: number): number {
     return Math.min(weight, this.#limits.callsPerCallerMax);
   }
+}
+
+/** A method that is missing from the table gets the lowest priority. */
+function classOf(path: string): SheddingClass {
+  return SHEDDING_CLASS_OF[path] ?? "list";
 }
 
 function countOne(counts: Map<string, number>, name: string): void {

@@ -31,6 +31,7 @@ describe("the limits", () => {
       metadataBytesMax: 8192,
       receiveBytesMax: 256 * 1024,
       streamsPerConnectionMax: 256,
+      queueDelayTargetMs: 50,
       streamsPerPeerMax: 4,
     });
   });

@@ -2,11 +2,14 @@ import { constants, type ServerHttp2Stream } from "node:http2";
 
 import type { MetadataLimit } from "../admission/metadata-limit.js";
 import { methodAt } from "../admission/methods.js";
+import type { Overload } from "../admission/overload.js";
 import { type RpcError, toRpcError, toServiceError } from "../wire/status.js";
 import type { CallMeter } from "./call-meter.js";
 
 /*
- * Rejects calls with too much metadata, for every method, including health, reflection and unknown
+ * Rejects calls before grpc-js has seen them.
+ *
+ * Too much metadata is rejected here for every method, including health, reflection and unknown
  * ones. This cannot wait for the handler, which grpc-js calls only after a complete message has
  * arrived. A client that never finishes its messages could otherwise keep the metadata of 256 calls
  * in memory per connection.
@@ -29,21 +32,33 @@ export function refuseLargeMetadata(
       limit.check(rawHeaders);
       return false;
     } catch (error) {
-      const rpcError = toRpcError(error);
-      // Record metrics only for known methods, because the caller controls the path.
-      if (methodAt(path) !== undefined) {
-        const { code, reason } = rpcError;
-        meter.finished({ method: path.slice(1), durationMs: 0, code, reason });
-      }
-      answer(stream, rpcError);
+      refuse(stream, { path, rpcError: toRpcError(error) }, meter);
       return true;
     }
   };
 }
 
-/** Sends a trailers-only response and discards the rest of the request. */
-function answer(stream: ServerHttp2Stream, rpcError: RpcError): void {
+/** Returns a function that rejects a call for which the call queue has no capacity. */
+export function shedQueued(
+  overload: Pick<Overload, "shed">,
+  meter: CallMeter,
+): (stream: ServerHttp2Stream, path: string) => void {
+  return (stream, path) => {
+    refuse(stream, { path, rpcError: overload.shed(path) }, meter);
+  };
+}
+
+/** Counts the call, sends a trailers-only response and discards the rest of the request. */
+function refuse(
+  stream: ServerHttp2Stream,
+  { path, rpcError }: { readonly path: string; readonly rpcError: RpcError },
+  meter: CallMeter,
+): void {
   const { code, details, metadata } = toServiceError(rpcError);
+  // Record metrics only for known methods, because the caller controls the path.
+  if (methodAt(path) !== undefined) {
+    meter.finished({ method: path.slice(1), durationMs: 0, code, reason: rpcError.reason });
+  }
   stream.on("error", () => undefined);
   stream.respond(
     {

@@ -1,0 +1,159 @@
+import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from "node:http2";
+
+import type { Clock } from "../base/clock.js";
+import { CallQueue } from "./call-queue.js";
+import { type BudgetLimits, ConcurrencyBudget } from "./concurrency-budget.js";
+import { type CallKind, StreamLimit } from "./stream-limit.js";
+
+/** The limits that backpressure depends on. */
+export interface BackpressureLimits extends BudgetLimits {
+  readonly streamsPerConnectionMax: number;
+  readonly storeWaitMaxMs: number;
+}
+
+/** A call whose headers have arrived, before grpc-js has seen it. */
+export interface ArrivingCall {
+  readonly stream: ServerHttp2Stream;
+  readonly headers: IncomingHttpHeaders;
+  readonly kind: CallKind;
+  /** The key under which the call's connection is counted. */
+  readonly callerKey: string;
+  /** Passes the call to grpc-js. */
+  start(): void;
+  /** Fails the call as overloaded. */
+  refuse(): void;
+}
+
+/** The delays of one sampling interval, in ms. */
+interface DelaySample {
+  readonly eventLoopMs: number;
+  /** The store's lowest response time. */
+  readonly storeMs: number;
+}
+
+/**
+ * The number of budgeted calls in progress from which limits are lowered without waiting for the
+ * client to use them up. Many connections with their full limits would exhaust the memory first.
+ */
+const FLOOD_CALLS = 1024;
+
+/** The store's target response time as a fraction of `store_wait_max`. Shedding starts at 0.5. */
+const STORE_FRACTION = 0.25;
+
+const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
+  H: 3_600_000,
+  M: 60_000,
+  S: 1000,
+  m: 1,
+  u: 1e-3,
+  n: 1e-6,
+};
+
+/** Keeps the calls that exceed the instance's capacity in the clients (P-121). */
+export class Backpressure {
+  readonly budget: ConcurrencyBudget;
+  readonly queue: CallQueue;
+  readonly #limits: BackpressureLimits;
+  readonly #clock: Clock;
+  readonly #streamLimits = new WeakMap<ServerHttp2Session, StreamLimit>();
+  /** The limits that each sample checks for a raise. */
+  readonly #tight = new Set<StreamLimit>();
+  #outstanding = 0;
+  #hasFlooded = false;
+
+  constructor(limits: BackpressureLimits, clock: Clock) {
+    this.#limits = limits;
+    this.#clock = clock;
+    this.budget = new ConcurrencyBudget(limits);
+    this.queue = new CallQueue(clock);
+  }
+
+  /** Counts a call towards its connection's limit, and starts it now or queues it. */
+  admit(call: ArrivingCall): void {
+    const { stream, kind } = call;
+    if (stream.session !== undefined) this.#count(call, stream.session as ServerHttp2Session);
+    if (kind !== "budgeted" || this.queue.tryStart()) {
+      call.start();
+      return;
+    }
+    // grpc-js has not added its listener yet, and an unhandled error would end the process.
+    stream.on("error", ignore);
+    this.queue.add(call.callerKey, {
+      arrivedAtMs: this.#clock.monotonicMs(),
+      start: (waitedMs) => {
+        if (!isOver(stream)) startLate(call, waitedMs);
+      },
+      refuse: () => {
+        if (!isOver(stream)) call.refuse();
+      },
+    });
+  }
+
+  /** Adapts the budget to the latest delays, and raises the limits that it now allows. */
+  sample({ eventLoopMs, storeMs }: DelaySample): void {
+    const { queueDelayTargetMs, storeWaitMaxMs } = this.#limits;
+    const ownRatio = Math.max(this.queue.delayMs, eventLoopMs) / queueDelayTargetMs;
+    this.budget.adapt(Math.max(ownRatio, storeMs / (storeWaitMaxMs * STORE_FRACTION)));
+    this.#hasFlooded = false;
+    for (const limit of this.#tight) {
+      limit.advertise(this.budget.slotsOf(limit.callerKey), false);
+      if (!limit.isTight) this.#tight.delete(limit);
+    }
+  }
+
+  #count({ stream, kind, callerKey }: ArrivingCall, session: ServerHttp2Session): void {
+    const limit = this.#limitOf(session);
+    const slots = kind === "budgeted" ? 1 : 0;
+    limit.callerKey = callerKey;
+    limit.open[kind] += 1;
+    this.#outstanding += slots;
+    stream.on("close", () => {
+      limit.open[kind] -= 1;
+      this.#outstanding -= slots;
+    });
+    if (kind === "budgeted") this.budget.use(limit);
+    const isFlood = this.#outstanding >= FLOOD_CALLS;
+    if (isFlood && !this.#hasFlooded) {
+      // A flood can delay the next sample by a second, so do not wait for it.
+      this.#hasFlooded = true;
+      this.budget.divide();
+    }
+    const mayLower = kind === "budgeted" && (isFlood || limit.isFull);
+    limit.advertise(this.budget.slotsOf(callerKey), mayLower);
+    if (limit.isTight) this.#tight.add(limit);
+  }
+
+  #limitOf(session: ServerHttp2Session): StreamLimit {
+    let limit = this.#streamLimits.get(session);
+    if (limit === undefined) {
+      limit = new StreamLimit(session, this.#limits.streamsPerConnectionMax);
+      this.#streamLimits.set(session, limit);
+    }
+    return limit;
+  }
+}
+
+/**
+ * Starts a call that has waited, with the wait deducted from its deadline. A call that has used up
+ * half of its time is refused instead. Otherwise a long queue would answer every call too late.
+ */
+function startLate(call: ArrivingCall, waitedMs: number): void {
+  const [, amount, unit = ""] = /^(\d{1,8})(\w)$/.exec(String(call.headers["grpc-timeout"])) ?? [];
+  const timeoutMs = Number(amount) * (TIMEOUT_UNITS_MS[unit] ?? NaN);
+  if (waitedMs > timeoutMs / 2) {
+    call.refuse();
+    return;
+  }
+  // The header has at most eight digits, and a wait is negligible beside a longer deadline.
+  if (timeoutMs < 1e8) call.headers["grpc-timeout"] = `${Math.floor(timeoutMs - waitedMs)}m`;
+  call.start();
+}
+
+/** True if the client has cancelled the call, or the call was reset. */
+function isOver(stream: ServerHttp2Stream): boolean {
+  return stream.closed || stream.destroyed;
+}
+
+function ignore(): void {
+  // The stream closes after an error, which is all that the queue needs to know.
+}

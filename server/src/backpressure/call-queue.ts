@@ -1,0 +1,102 @@
+import { Yallist } from "yallist";
+
+import type { Clock } from "../base/clock.js";
+
+/*
+ * Paces the calls that enter grpc-js, so that a turn of the event loop stays short however many
+ * connections deliver a call in it. Revocations and Syncs bypass the queue, and need several turns
+ * each. Callers take turns, and the time that calls wait here is the budget's main signal.
+ */
+
+/** The number of calls that start in one turn of the event loop, which takes about 10 ms. */
+const CALLS_PER_TURN = 64;
+
+/** The maximum number of waiting calls. */
+const WAITING_MAX = 4096;
+
+/** A call that has arrived but has not started. */
+export interface WaitingCall {
+  readonly arrivedAtMs: number;
+  /** Starts the call. */
+  start(waitedMs: number): void;
+  /** Fails the call because the queue is full. */
+  refuse(): void;
+}
+
+/** A bounded queue of calls that is fair among callers. */
+export class CallQueue {
+  readonly #clock: Clock;
+  /** The waiting calls of each caller that has any. The first caller's turn is next. */
+  readonly #waiting = new Map<string, Yallist<WaitingCall>>();
+  #size = 0;
+  #startedInTurn = 0;
+  #isScheduled = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** The number of waiting calls. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** How long the oldest waiting call has waited, in ms. */
+  get delayMs(): number {
+    const nowMs = this.#clock.monotonicMs();
+    let oldestMs = nowMs;
+    for (const { head } of this.#waiting.values()) {
+      oldestMs = Math.min(oldestMs, head?.value.arrivedAtMs ?? nowMs);
+    }
+    return nowMs - oldestMs;
+  }
+
+  /** Returns true, and counts the call, if a call may start without waiting. */
+  tryStart(): boolean {
+    if (this.#size > 0 || this.#startedInTurn >= CALLS_PER_TURN) return false;
+    this.#startedInTurn += 1;
+    this.#schedule();
+    return true;
+  }
+
+  /** Queues a call. If the queue is full, the caller with the most calls loses its oldest. */
+  add(callerKey: string, call: WaitingCall): void {
+    const calls = this.#waiting.get(callerKey) ?? new Yallist();
+    calls.push(call);
+    this.#waiting.set(callerKey, calls);
+    this.#size += 1;
+    this.#schedule();
+    if (this.#size <= WAITING_MAX) return;
+    let longest: [string, Yallist<WaitingCall>] = [callerKey, calls];
+    for (const entry of this.#waiting) if (entry[1].length > longest[1].length) longest = entry;
+    this.#take(...longest)?.refuse();
+  }
+
+  /** Removes a caller's oldest call, and moves the caller behind the others. */
+  #take(callerKey: string, calls: Yallist<WaitingCall>): WaitingCall | undefined {
+    this.#size -= 1;
+    this.#waiting.delete(callerKey);
+    if (calls.length > 1) this.#waiting.set(callerKey, calls);
+    return calls.shift();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setImmediate(this.#endTurn);
+  }
+
+  readonly #endTurn = (): void => {
+    const nowMs = this.#clock.monotonicMs();
+    // The iteration also visits the entries that `take` appends.
+    for (const [callerKey, calls] of this.#waiting) {
+      if (this.#startedInTurn >= CALLS_PER_TURN) break;
+      this.#startedInTurn += 1;
+      const call = this.#take(callerKey, calls);
+      call?.start(nowMs - call.arrivedAtMs);
+    }
+    this.#startedInTurn = 0;
+    this.#isScheduled = false;
+    if (this.#size > 0) this.#schedule();
+  };
+}

@@ -1,0 +1,64 @@
+import type { ServerHttp2Session } from "node:http2";
+
+import type { Consumer } from "./concurrency-budget.js";
+
+/*
+ * Tells a client its part of the budget through HTTP/2's SETTINGS_MAX_CONCURRENT_STREAMS. Every
+ * gRPC client then holds further calls back until one of its calls has ended.
+ *
+ * HTTP/2 refuses the streams that are still in transit when the limit drops below the number that
+ * are open. So the limit is normally lowered only at a moment when the client has used it up, and
+ * therefore has nothing in transit.
+ */
+
+/**
+ * How a call counts towards its connection's limit:
+ *
+ * - `budgeted`: a unary call that takes a slot of the budget.
+ * - `priority`: a unary call that must get through under overload. It takes no slot.
+ * - `long-lived`: a streaming call. The limit always leaves one slot beside all of these.
+ */
+export type CallKind = "budgeted" | "priority" | "long-lived";
+
+/** The stream limit of one connection. */
+export class StreamLimit implements Consumer {
+  callerKey = "";
+  readonly open: Record<CallKind, number> = { budgeted: 0, priority: 0, "long-lived": 0 };
+  readonly #session: ServerHttp2Session;
+  readonly #max: number;
+  #advertised: number;
+
+  /** `max` is `streams_per_connection_max`, which the connection's first SETTINGS frame had. */
+  constructor(session: ServerHttp2Session, max: number) {
+    this.#session = session;
+    this.#max = max;
+    this.#advertised = max;
+  }
+
+  get outstanding(): number {
+    return this.open.budgeted;
+  }
+
+  /** True if the client has as many calls open as it may. */
+  get isFull(): boolean {
+    return this.open.budgeted + this.open.priority + this.open["long-lived"] >= this.#advertised;
+  }
+
+  /** True if the limit may still have to be raised, even if no further call arrives. */
+  get isTight(): boolean {
+    const isLow = this.#advertised < this.#max || this.#advertised <= this.open["long-lived"];
+    return isLow && !this.#session.destroyed;
+  }
+
+  /** Advertises the limit that allows `slots` budgeted calls. It is lowered only if `mayLower`. */
+  advertise(slots: number, mayLower: boolean): void {
+    const { priority, "long-lived": longLived } = this.open;
+    const limit = Math.max(longLived + 1, Math.min(this.#max, longLived + priority + slots));
+    if (limit === this.#advertised || (limit < this.#advertised && !mayLower)) return;
+    const session = this.#session;
+    // Node destroys a connection that has ten unacknowledged SETTINGS frames.
+    if (session.destroyed || session.pendingSettingsAck) return;
+    this.#advertised = limit;
+    session.settings({ maxConcurrentStreams: limit });
+  }
+}

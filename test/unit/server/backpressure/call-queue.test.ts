@@ -1,0 +1,70 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
+
+import { CallQueue } from "#server/backpressure/call-queue.js";
+import { beforeEach, describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../../fixtures/manual-clock.js";
+
+let clock: ManualClock;
+let queue: CallQueue;
+let started: string[];
+let refused: string[];
+
+beforeEach(() => {
+  clock = new ManualClock();
+  queue = new CallQueue(clock);
+  started = [];
+  refused = [];
+});
+
+function arrive(caller: string, count: number): void {
+  for (let index = 0; index < count; index += 1) {
+    const name = `${caller} ${index}`;
+    const call = {
+      arrivedAtMs: clock.monotonicMs(),
+      start: () => started.push(name),
+      refuse: () => refused.push(name),
+    };
+    if (queue.tryStart()) call.start();
+    else queue.add(caller, call);
+  }
+}
+
+describe("the call queue", () => {
+  it("starts 64 calls in each turn of the event loop, in order of arrival", async () => {
+    arrive("shop", 150);
+    expect(started).toHaveLength(64);
+    await nextTurn();
+    await nextTurn();
+    expect(started).toHaveLength(128);
+    await nextTurn();
+
+    expect(started).toEqual(Array.from({ length: 150 }, (_none, index) => `shop ${index}`));
+    expect(queue.size).toBe(0);
+  });
+
+  it("lets callers take turns, so that a flood does not delay another caller", async () => {
+    arrive("flood", 1000);
+    arrive("shop", 2);
+    await nextTurn();
+    await nextTurn();
+
+    expect(started.slice(64, 68)).toEqual(["flood 64", "shop 0", "flood 65", "shop 1"]);
+  });
+
+  it("refuses the oldest calls of the caller with the most when it is full", () => {
+    arrive("flood", 64 + 4096);
+    arrive("shop", 2);
+
+    expect(refused).toEqual(["flood 64", "flood 65"]);
+    expect(queue.size).toBe(4096);
+  });
+
+  it("reports the wait of its oldest call", () => {
+    arrive("flood", 65);
+    clock.advance(30);
+    arrive("shop", 1);
+
+    expect(queue.delayMs).toBe(30);
+  });
+});
