@@ -15,7 +15,10 @@ const FIRST_WINDOW = 65_535;
 const RECEIVE_WINDOW = 1 << 30;
 const FIRST_DYNAMIC_INDEX = 62;
 
-/** The default of `streams_per_connection_max`. */
+const SETTING_BYTES = 6;
+const MAX_CONCURRENT_STREAMS = 3;
+
+/** The default of `streams_per_connection_max`, which is assumed until the server's SETTINGS. */
 const STREAMS_MAX = 256;
 /** The silence after which the open calls have failed. */
 const SILENCE_MS = 60_000;
@@ -36,6 +39,7 @@ export class LeanConnection {
   #sendWindow = FIRST_WINDOW;
   #received = 0;
   #nextStreamId = 1;
+  #streamsMax = STREAMS_MAX;
 
   constructor(address: string, path: string, deadlineMs: number) {
     const headers = Object.entries({
@@ -82,7 +86,7 @@ export class LeanConnection {
 
   /** Begins a call with a length-prefixed message. False if there is no stream for it. */
   call(body: Buffer, onEnd: OnEnd): boolean {
-    if (this.#open.size >= STREAMS_MAX || this.#socket.destroyed) return false;
+    if (this.#open.size >= this.#streamsMax || this.#socket.destroyed) return false;
     const streamId = this.#nextStreamId;
     this.#nextStreamId += 2;
     this.#open.set(streamId, { isAnswered: false, onEnd });
@@ -152,9 +156,18 @@ export class LeanConnection {
       this.#sendWindow += frame.readUInt32BE(HEAD_BYTES);
       this.#sendWaiting();
     } else if (frame[4] !== FLAG.ack) {
-      if (type === FRAME.settings) this.#write([type, FLAG.ack, 0], Buffer.alloc(0));
+      if (type === FRAME.settings) this.#onSettings(frame);
       if (type === FRAME.ping) this.#write([type, FLAG.ack, 0], frame.subarray(HEAD_BYTES));
     }
+  }
+
+  #onSettings(frame: Buffer): void {
+    for (let at = HEAD_BYTES; at < frame.length; at += SETTING_BYTES) {
+      if (frame.readUInt16BE(at) === MAX_CONCURRENT_STREAMS) {
+        this.#streamsMax = frame.readUInt32BE(at + 2);
+      }
+    }
+    this.#write([FRAME.settings, FLAG.ack, 0], Buffer.alloc(0));
   }
 
   #onStreamFrame(frame: Buffer): void {

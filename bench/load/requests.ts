@@ -2,7 +2,9 @@ import {
   BatchValidateSessionsRequest,
   RevokeSessionRequest,
   RevocationReason,
+  RevocationServiceService,
   SessionServiceService,
+  SyncRevocationsRequest,
   ValidateSessionRequest,
 } from "@coatcheck/proto";
 
@@ -54,6 +56,13 @@ export function revokeRequests(sessions: readonly Seeded[]): Requests {
     return framed(revokeSession.requestSerialize(request));
   }
   return { path: revokeSession.path, items: 1, next };
+}
+
+/** The Sync request of a client that has just started. */
+export function syncRequests(): Requests {
+  const { path, requestSerialize } = RevocationServiceService.syncRevocations;
+  const body = framed(requestSerialize(SyncRevocationsRequest.create()));
+  return { path, items: 1, next: () => body };
 }
 
 function atRandom(bodies: readonly Buffer[]): () => Buffer {

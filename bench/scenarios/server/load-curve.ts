@@ -1,192 +1,221 @@
 import { eventually } from "../../../fixtures/eventually.js";
+import { pinToCores } from "../../core/cores.js";
 import { startCpuCount } from "../../core/cpu.js";
-import { interleave, rateOf, throughputFigures } from "../../core/rounds.js";
+import { interleave, rateOf, type Throughput } from "../../core/rounds.js";
 import type { Figure, Plot, Scenario } from "../../core/scenario.js";
-import { seedSessions } from "../../core/seed.js";
 import { median, percentile, ratio } from "../../core/statistics.js";
 import { checkOutcomes, readCounts } from "../../ghz/outcomes.js";
 import { leanRound } from "../../load/closed-loop.js";
 import { LeanConnection } from "../../load/lean-connection.js";
-import { type Offered, openLoop } from "../../load/open-loop.js";
-import { revokeRequests, validateRequests } from "../../load/requests.js";
+import { openLoop } from "../../load/open-loop.js";
+import {
+  answered,
+  DEADLINE_MS,
+  DEFAULT_LIMITS,
+  latencies,
+  peakMemoryMib,
+  preparePriorityCalls,
+  PRIORITY_CALLS_PER_SECOND,
+} from "../../load/priority-calls.js";
+import { type Requests, validateRequests } from "../../load/requests.js";
 import { roundSeconds, seedHotSet, type Stage, startStage } from "../../load/stage.js";
 import { formatNumber } from "../../report/format.js";
 
-/** The offered loads, as multiples of the capacity. */
-const LOADS = [0.1, 0.25, 0.5, 0.75, 1, 1.5, 3];
-/** A response that arrives after the SDK's deadline does not count as goodput. */
-const DEADLINE_MS = 1_000;
-/** With 256 streams each, these connections carry twice as many calls as `calls_in_flight_max`. */
+/** An offered load, as a multiple of the capacity, and the goodput that it must reach. */
+interface Case {
+  readonly load: number;
+  readonly connections: number;
+  readonly goodput?: number;
+}
+
 const CONNECTIONS = 32;
-/** On one connection, the HTTP/2 stream limit keeps the excess calls in the client. */
-const NARROW = "3 × on one connection";
-const REVOCATIONS_PER_SECOND = 50;
-const ROUNDS = 3;
-const SHIPPED_LIMITS = { store_wait_max: undefined, event_loop_delay_max: undefined };
+const ROUNDS = 5;
+const PRIORITY_P99_MS = 250;
+
+const CASES: Readonly<Record<string, Case>> = {
+  "0.25 ×": { load: 0.25, connections: CONNECTIONS },
+  "0.5 ×": { load: 0.5, connections: CONNECTIONS },
+  "1 ×": { load: 1, connections: CONNECTIONS },
+  "1.5 ×": { load: 1.5, connections: CONNECTIONS },
+  "3 ×": { load: 3, connections: CONNECTIONS, goodput: 0.85 },
+  "10 ×": { load: 10, connections: CONNECTIONS, goodput: 0.8 },
+  "3 × on one connection": { load: 3, connections: 1, goodput: 0.8 },
+  "3 × on 200 connections": { load: 3, connections: 200, goodput: 0.8 },
+  "3 × on 1,000 connections": { load: 3, connections: 1000, goodput: 0.8 },
+};
 
 const QUANTITIES = {
-  goodput: { unit: "calls/s", better: "higher" },
-  late: { unit: "calls/s", better: "lower" },
-  failed: { unit: "calls/s", better: "lower" },
-  unsent: { unit: "calls/s", better: "lower" },
+  goodput: { unit: "/s", better: "higher" },
+  "goodput relative to capacity": { unit: "×", better: "higher" },
+  "late or failed": { unit: "/s", better: "lower" },
   p50: { unit: "ms", better: "lower" },
   p99: { unit: "ms", better: "lower" },
   "revoke p99": { unit: "ms", better: "lower" },
-  "revoked within 100 ms": { unit: "%", better: "higher" },
-  "revoked at all": { unit: "%", better: "higher" },
+  "Sync p99": { unit: "ms", better: "lower" },
+  unanswered: { unit: "", better: "lower" },
   "server CPU for a call sent": { unit: "µs", better: "lower" },
 } as const;
 
-const LEGENDS = {
-  goodput: "Completed within 1 s (goodput)",
-  late: "Completed late",
-  failed: "Failed",
-  unsent: "Not sent",
-  p50: "Validation p50",
-  p99: "Validation p99",
-  "revoke p99": "Revocation p99",
-} as const;
-
 type Quantity = keyof typeof QUANTITIES;
-type Step = Record<Quantity, number>;
+type Step = Record<Quantity, number> & { readonly capacity: Throughput };
+type Steps = Readonly<Record<string, readonly Step[]>>;
 
 export const scenario: Scenario = {
   title: "Overload",
-  question:
-    "How do latency and useful throughput change as the load rises to three times the capacity?",
+  question: "How do goodput and latency change as the load rises to ten times the capacity?",
   tables: [
     {
-      heading: "Measurement",
-      rows: {
-        capacity: "Capacity",
-      },
-      columns: {
-        "Validations per second": "*",
-      },
-    },
-    {
       heading: "Offered load, relative to capacity",
-      rows: {
-        "0.25 ×": "0.25 ×",
-        "0.5 ×": "0.5 ×",
-        "0.75 ×": "0.75 ×",
-        "1 ×": "1 ×",
-        "1.5 ×": "1.5 ×",
-        "3 ×": "3 ×",
-        "3 × on one connection": "3 × on one connection",
-      },
+      rows: Object.fromEntries(Object.keys(CASES).map((name) => [name, name])),
       columns: {
         "Goodput per second": "at *: goodput",
+        "Late or failed per second": "at *: late or failed",
         "Validation p99": "at *: p99",
         "Revocation p99": "at *: revoke p99",
-        "Revocations that succeeded": "at *: revoked at all",
+        "Sync p99": "at *: Sync p99",
       },
     },
   ],
   async run(bench) {
-    const stage = await startStage(bench, { limits: bench.quick ? {} : SHIPPED_LIMITS });
+    const stage = await startStage(bench, { limits: bench.quick ? {} : DEFAULT_LIMITS });
+    const { server, Redis } = stage.processes;
+    const cores = pinToCores({ "the authority": server }, { "the generator": process.pid, Redis });
     const requests = validateRequests(await seedHotSet(bench, stage));
-    const closed = await interleave(bench, ROUNDS, {
-      capacity: async (round) =>
-        await leanRound([stage], {
-          requests,
-          concurrency: 256,
-          seconds: roundSeconds(bench, round),
-        }),
+    async function measureCapacity(seconds: number): Promise<Throughput> {
+      return await leanRound([stage], { requests, concurrency: 256, seconds });
+    }
+    await measureCapacity(roundSeconds(bench, { isWarmUp: true }));
+    const calmMib = peakMemoryMib(server);
+    const cases = Object.entries(CASES).filter(([name]) => !bench.quick || name === "3 ×");
+    const sides = cases.map(([name, { load, connections }]) => {
+      async function side({ isWarmUp }: { isWarmUp: boolean }): Promise<Step> {
+        const isShort = bench.quick || isWarmUp;
+        const capacity = await measureCapacity(isShort ? 0.3 : 1);
+        const seconds = isShort ? 0.3 : load < 1 ? 1.5 : 3;
+        return await runStep(stage, { requests, capacity, load, connections, seconds });
+      }
+      return [name, side] as const;
     });
-    const capacity = rateOf("capacity", closed.capacity);
-    const loads = bench.quick ? [3] : LOADS;
-    function side(load: number, connections = CONNECTIONS) {
-      // Queues need some seconds to fill.
-      const fullSeconds = load < 1 ? 2 : 4;
-      const perSecond = load * median(capacity.samples);
-      return async ({ isWarmUp }: { isWarmUp: boolean }) => {
-        const seconds = bench.quick || isWarmUp ? 0.3 : fullSeconds;
-        return await runStep(stage, { requests, perSecond, seconds }, connections);
-      };
-    }
-    const steps = await interleave<string, Step>(bench, ROUNDS, {
-      [NARROW]: side(3, 1),
-      ...Object.fromEntries(loads.map((load) => [`${load} ×`, side(load)])),
-    });
-
-    function figure(step: string, quantity: Quantity): Figure {
-      const samples = (steps[step] ?? []).map((round) => round[quantity]);
-      return { name: `at ${step}: ${quantity}`, ...QUANTITIES[quantity], samples };
-    }
-    function plot(title: string, y: Plot["y"], lines: readonly (keyof typeof LEGENDS)[]): Plot {
-      const points = lines.flatMap((line) =>
-        loads.map((x) => ({ series: LEGENDS[line], x, y: median(figure(`${x} ×`, line).samples) })),
-      );
-      return { title, x: { title: "Offered load, relative to capacity" }, y, points };
-    }
+    const steps = await interleave(bench, ROUNDS, Object.fromEntries(sides));
     return {
       figures: [
+        ...targetFigures(steps),
         ratio(
-          "Goodput at a load of 3 ×, relative to capacity",
-          [figure("3 ×", "goodput"), capacity],
-          {},
+          "Peak memory under overload, relative to the peak at capacity",
+          [memory("under overload", peakMemoryMib(server)), memory("at capacity", calmMib)],
+          { atMost: 2 },
         ),
-        ratio(
-          `Goodput at a load of ${NARROW}, relative to capacity`,
-          [figure(NARROW, "goodput"), capacity],
-          {},
+        memory("under overload", peakMemoryMib(server)),
+        rateOf(
+          "capacity",
+          Object.values(steps).flatMap((rounds) => rounds.map(({ capacity }) => capacity)),
         ),
-        ...throughputFigures(closed),
-        ...Object.keys(steps).flatMap((step) =>
-          (Object.keys(QUANTITIES) as Quantity[]).map((each) => figure(step, each)),
+        ...Object.keys(steps).flatMap((name) =>
+          (Object.keys(QUANTITIES) as Quantity[]).map((each) => figureOf(steps, name, each)),
         ),
       ],
       plots: [
-        plot("Latency by offered load", { title: "Latency (ms)", log: true }, [
-          "p50",
-          "p99",
-          "revoke p99",
-        ]),
-        plot("Outcome of validations by offered load", { title: "Calls per second" }, [
-          "goodput",
-          "late",
-          "failed",
-          "unsent",
-        ]),
+        plot(steps, "Goodput by offered load", {
+          y: { title: "Goodput, relative to capacity" },
+          lines: { "Completed within 1 s": "goodput relative to capacity" },
+        }),
+        plot(steps, "Latency by offered load", {
+          y: { title: "Latency (ms)", log: true },
+          lines: {
+            "Validation p50": "p50",
+            "Validation p99": "p99",
+            "Revocation p99": "revoke p99",
+          },
+        }),
       ],
       notes: [
-        `The capacity is the validation rate with 256 calls in flight. The lean load generator then offers validations at fixed rates on ${CONNECTIONS} connections, and ${REVOCATIONS_PER_SECOND} revocations per second on another connection. The instance has its default limits. The generator never retries or cancels a call.`,
-        `Goodput counts the validations that succeed within ${formatNumber(DEADLINE_MS)} ms of their scheduled start. A call is not sent if all 256 streams of its connection are in use. Rates are measured over the last two thirds of each load level. Latencies include every call that was sent, even if it failed.`,
+        `The capacity is the rate of unary validations with 256 calls in flight on four connections, measured just before each load. The lean load generator then offers validations at a fixed rate, on ${CONNECTIONS} connections unless a row says otherwise. It also sends ${PRIORITY_CALLS_PER_SECOND} revocations and ${PRIORITY_CALLS_PER_SECOND} Sync requests per second, each on a connection of their own. The instance has its default limits. ${cores}`,
+        `Goodput counts the validations that succeed within ${formatNumber(DEADLINE_MS)} ms of their scheduled start. The generator drops a call that finds no free HTTP/2 stream on its connection, and never retries or cancels a call. Rates are measured over the last two thirds of each load. Latencies include every call that was sent, even if it failed.`,
       ],
     };
   },
 };
 
-async function runStep(
-  stage: Stage,
-  load: Parameters<typeof openLoop>[1],
-  connections: number,
-): Promise<Step> {
+function figureOf(steps: Steps, name: string, quantity: Quantity): Figure {
+  const samples = (steps[name] ?? []).map((round) => round[quantity]);
+  return { name: `at ${name}: ${quantity}`, ...QUANTITIES[quantity], samples };
+}
+
+function targetFigures(steps: Steps): Figure[] {
+  const goodputs = Object.keys(steps).flatMap((name) => {
+    const atLeast = CASES[name]?.goodput;
+    const figure = figureOf(steps, name, "goodput relative to capacity");
+    const title = `Goodput at a load of ${name}, relative to capacity`;
+    return atLeast === undefined ? [] : [{ ...figure, name: title, target: { atLeast } }];
+  });
+  const all = Object.values(steps).flat();
+  return [
+    ...goodputs,
+    {
+      name: "Revocations and Sync requests not answered in time, in all loads and rounds",
+      ...QUANTITIES.unanswered,
+      samples: [all.reduce((sum, { unanswered }) => sum + unanswered, 0)],
+      target: { atMost: 0 },
+    },
+    ...Object.entries({ Revocation: "revoke p99", Sync: "Sync p99" } as const).map(
+      ([call, quantity]) => ({
+        ...figureOf(steps, "3 ×", quantity),
+        name: `${call} p99 at a load of 3 ×`,
+        target: { atMost: PRIORITY_P99_MS },
+      }),
+    ),
+  ];
+}
+
+function memory(when: string, mib: number): Figure {
+  return { name: `peak memory ${when}`, unit: "MiB", better: "lower", samples: [mib] };
+}
+
+function plot(
+  steps: Steps,
+  title: string,
+  { y, lines }: { readonly y: Plot["y"]; readonly lines: Readonly<Record<string, Quantity>> },
+): Plot {
+  const curve = Object.entries(CASES).filter(
+    ([name, { connections }]) => connections === CONNECTIONS && name in steps,
+  );
+  const points = Object.entries(lines).flatMap(([series, quantity]) =>
+    curve.map(([name, { load }]) => ({
+      series,
+      x: load,
+      y: median(figureOf(steps, name, quantity).samples),
+    })),
+  );
+  return { title, x: { title: "Offered load, relative to capacity" }, y, points };
+}
+
+interface StepOptions extends Case {
+  readonly requests: Requests;
+  readonly capacity: Throughput;
+  readonly seconds: number;
+}
+
+async function runStep(stage: Stage, options: StepOptions): Promise<Step> {
   const { address, connection } = stage;
-  const { seconds } = load;
-  const doomed = Math.ceil(REVOCATIONS_PER_SECOND * seconds);
-  // After an overload, creations are the last calls that the instance admits again.
-  const requests = revokeRequests(
-    await eventually(async () => await seedSessions(address, doomed), { intervalMs: 500 }),
-  );
+  const { requests, capacity, seconds } = options;
+  const sendPriorityCalls = await preparePriorityCalls(stage, seconds);
   const before = await readCounts([connection]);
-  const lines = Array.from(
-    { length: connections },
-    () => new LeanConnection(address, load.requests.path, DEADLINE_MS),
-  );
-  const revoker = new LeanConnection(address, requests.path, DEADLINE_MS);
-  // Connect before measuring: a busy instance accepts only one connection per event-loop turn.
-  await Promise.all([...lines, revoker].map(async ({ greeted }) => await greeted));
+  const connections: LeanConnection[] = [];
+  // Connect one at a time, so that the listener's backlog cannot overflow.
+  while (connections.length < options.connections) {
+    const next = new LeanConnection(address, requests.path, DEADLINE_MS);
+    connections.push(next);
+    await next.greeted;
+  }
   const cpuSince = startCpuCount(stage.processes);
-  const [calls, revocations] = await Promise.all([
-    openLoop(lines, load),
-    openLoop([revoker], { requests, perSecond: REVOCATIONS_PER_SECOND, seconds }),
+  const [calls, priority] = await Promise.all([
+    openLoop(connections, { requests, perSecond: options.load * capacity.perSecond, seconds }),
+    sendPriorityCalls(),
   ]);
   const { server: serverUs = NaN } = cpuSince();
-  for (const line of [...lines, revoker]) line.close();
+  for (const each of connections) each.close();
 
-  const expected = { VALID: answered(calls), events: answered(revocations) };
+  const expected = { VALID: answered(calls), events: priority["revocations answered"] };
   const after = await eventually(async () => await readCounts([connection]));
   checkOutcomes({ before, after, expected, hasFailures: true });
 
@@ -194,26 +223,16 @@ async function runStep(
   const steady = calls.filter(
     ({ endMs }) => endMs / 1000 >= seconds - steadySeconds && endMs / 1000 < seconds,
   );
+  const goodput = answered(steady, DEADLINE_MS) / steadySeconds;
   const sent = latencies(calls);
   return {
-    goodput: answered(steady, DEADLINE_MS) / steadySeconds,
-    late: (answered(steady) - answered(steady, DEADLINE_MS)) / steadySeconds,
-    failed: steady.filter(({ fate }) => fate === "failed").length / steadySeconds,
-    unsent: steady.filter(({ fate }) => fate === "unsent").length / steadySeconds,
+    ...priority,
+    capacity,
+    goodput,
+    "goodput relative to capacity": goodput / capacity.perSecond,
+    "late or failed": latencies(steady).length / steadySeconds - goodput,
     p50: percentile(sent, 50),
     p99: percentile(sent, 99),
-    "revoke p99": percentile(latencies(revocations), 99),
-    "revoked within 100 ms": (100 * answered(revocations, 100)) / doomed,
-    "revoked at all": (100 * answered(revocations)) / doomed,
     "server CPU for a call sent": serverUs / sent.length,
   };
-}
-
-function answered(calls: readonly Offered[], withinMs = Infinity): number {
-  return calls.filter(({ fate, dueMs, endMs }) => fate === "answered" && endMs - dueMs <= withinMs)
-    .length;
-}
-
-function latencies(calls: readonly Offered[]): number[] {
-  return calls.filter(({ fate }) => fate !== "unsent").map(({ dueMs, endMs }) => endMs - dueMs);
 }

@@ -1,0 +1,80 @@
+import { readFileSync } from "node:fs";
+
+import { eventually } from "../../fixtures/eventually.js";
+import { seedSessions } from "../core/seed.js";
+import { percentile } from "../core/statistics.js";
+import { LeanConnection } from "./lean-connection.js";
+import { type Offered, openLoop } from "./open-loop.js";
+import { type Requests, revokeRequests, syncRequests } from "./requests.js";
+import type { Stage } from "./stage.js";
+
+/** The SDK's deadline. A later response does not count as answered. */
+export const DEADLINE_MS = 1_000;
+
+/** The rate of revocations, and also of Sync requests. */
+export const PRIORITY_CALLS_PER_SECOND = 50;
+
+/** Restores the overload limits that benchmarks otherwise relax. */
+export const DEFAULT_LIMITS = { store_wait_max: undefined, event_loop_delay_max: undefined };
+
+/** What happened to the revocations and Sync requests that were sent beside a load. */
+export interface PriorityOutcome {
+  readonly "revocations answered": number;
+  /** The revocations and Sync requests that failed, were late or could not be sent. */
+  readonly unanswered: number;
+  readonly "revoke p99": number;
+  readonly "Sync p99": number;
+}
+
+/**
+ * Prepares revocations and Sync requests for a load of the given length, each kind on its own
+ * connection. Returns the function that sends them.
+ */
+export async function preparePriorityCalls(
+  { address }: Stage,
+  seconds: number,
+): Promise<() => Promise<PriorityOutcome>> {
+  const count = Math.ceil(PRIORITY_CALLS_PER_SECOND * seconds);
+  // After an overload, creations are the last calls that the instance admits again.
+  const doomed = await eventually(async () => await seedSessions(address, count), {
+    intervalMs: 500,
+  });
+  async function prepare(requests: Requests): Promise<() => Promise<Offered[]>> {
+    const connection = new LeanConnection(address, requests.path, DEADLINE_MS);
+    await connection.greeted;
+    return async () => {
+      const load = { requests, perSecond: PRIORITY_CALLS_PER_SECOND, seconds };
+      const calls = await openLoop([connection], load);
+      connection.close();
+      return calls;
+    };
+  }
+  const revoke = await prepare(revokeRequests(doomed));
+  const sync = await prepare(syncRequests());
+  return async () => {
+    const [revocations, syncs] = await Promise.all([revoke(), sync()]);
+    return {
+      "revocations answered": answered(revocations),
+      unanswered: 2 * count - answered([...revocations, ...syncs], DEADLINE_MS),
+      "revoke p99": percentile(latencies(revocations), 99),
+      "Sync p99": percentile(latencies(syncs), 99),
+    };
+  };
+}
+
+/** Counts the calls that succeeded within the given time of their scheduled start. */
+export function answered(calls: readonly Offered[], withinMs = Infinity): number {
+  return calls.filter(({ fate, dueMs, endMs }) => fate === "answered" && endMs - dueMs <= withinMs)
+    .length;
+}
+
+/** Returns the latency of every call that was sent, even if it failed. */
+export function latencies(calls: readonly Offered[]): number[] {
+  return calls.filter(({ fate }) => fate !== "unsent").map(({ dueMs, endMs }) => endMs - dueMs);
+}
+
+/** Returns the most resident memory that a process has had so far, in MiB. Only Linux reports it. */
+export function peakMemoryMib(pid: number): number {
+  if (process.platform !== "linux") return NaN;
+  return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024;
+}
