@@ -111,8 +111,12 @@ export class ValidationQueue {
     if (this.#current?.isUsable === true) return this.#current;
     this.#current?.retire();
     this.#current = new ValidationStream(this.#parts, {
-      onFailure: (item, error) => {
-        this.#sendUnary(item, error);
+      onFailure: (item, error, hasMoved) => {
+        // A failure on the previous channel must not count against the instance of the new one.
+        if (hasMoved && error.retryable) {
+          item.isUnknown ||= error.applied === "unknown";
+          this.#enqueue(item);
+        } else this.#sendUnary(item, error);
       },
       onResponse: () => {
         this.#wasDropped = false;
@@ -180,7 +184,9 @@ export class ValidationQueue {
    */
   #retry(items: readonly PendingItem[], error: SessionAuthorityError): void {
     const { budget, randomness } = this.#parts.retries;
-    const mayRetry = error.retryable && !this.#parts.open.isClosed && budget.spend();
+    // The authority has not processed the items of a stream that it refused or drained.
+    const isFree = error.reason === "overloaded" || error.reason === "draining";
+    const mayRetry = error.retryable && !this.#parts.open.isClosed && (isFree || budget.spend());
     const stepMs = BACKOFF_STEP_MS * (1 + (items[0]?.failures ?? 0));
     const backoffMs = Math.max(randomness.fraction() * stepMs, retryAfterMsOf(error));
     const retryAtMs = this.#clock.monotonicMs() + backoffMs;

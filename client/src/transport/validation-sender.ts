@@ -10,20 +10,14 @@ const BATCH_ITEMS_MAX = 32;
 /** Sends one cache miss to the authority. Rejects with a `SessionAuthorityError`. */
 export type SendValidation = (outgoing: OutgoingValidation) => Promise<ValidationReply>;
 
-/** The client options that decide how validations are sent. */
-interface SenderOptions {
-  readonly clock: Clock;
-  readonly batching: boolean;
-  /** The custom transport, if the application passed one. */
-  readonly transport: Transport | undefined;
-}
-
 /** Chooses how cache misses are sent: over a stream, in a custom transport's batches, or singly. */
-export function validationSender(transport: Transport, options: SenderOptions): SendValidation {
-  const { batching, clock } = options;
-  if (batching && options.transport === undefined && transport.streamValidation !== undefined) {
-    return transport.streamValidation;
-  }
+export function validationSender(
+  transport: Transport,
+  { clock, batching }: { readonly clock: Clock; readonly batching: boolean },
+): SendValidation {
+  // A mock that is a `Proxy` returns a function for any name, but does not own it.
+  const streamed = Object.hasOwn(transport, "streamValidation") && transport.streamValidation;
+  if (batching && streamed) return streamed;
   if (batching && transport.validateBatch !== undefined) return batchSender(transport, clock);
   return (outgoing) => sendAlone(transport, outgoing, outgoing.deadlineMs);
 }

@@ -59,8 +59,8 @@ export interface StreamEnd {
 
 /** The callbacks of a stream. None is called after `onEnd`. */
 interface StreamListener {
-  /** Called for an item whose result is an error. */
-  onFailure(item: PendingItem, error: SessionAuthorityError): void;
+  /** Called for an item whose result is an error. `hasMoved`: the channel has since been replaced. */
+  onFailure(item: PendingItem, error: SessionAuthorityError, hasMoved: boolean): void;
   /** Called after each response, which may have freed credit. */
   onResponse(): void;
   onEnd(stream: ValidationStream, end: StreamEnd): void;
@@ -123,8 +123,12 @@ export class ValidationStream {
    * past their deadline hold half of its credit.
    */
   get isUsable(): boolean {
-    const isCurrent = this.#opened.client === this.#parts.channel.client;
-    return this.#state === "open" && isCurrent && 2 * this.#expiredCount < this.#credit;
+    return this.#state === "open" && !this.#hasMoved && 2 * this.#expiredCount < this.#credit;
+  }
+
+  /** True if the channel has been replaced since the stream was opened. */
+  get #hasMoved(): boolean {
+    return this.#opened.client !== this.#parts.channel.client;
   }
 
   /**
@@ -243,7 +247,7 @@ export class ValidationStream {
     }
     span?.end(Code[result?.$case === "status" ? result.value.code : Code.OK] ?? "UNKNOWN");
     if (isFailure) {
-      this.#listener.onFailure(item, reply);
+      this.#listener.onFailure(item, reply, this.#hasMoved);
       return;
     }
     this.#parts.retries.budget.credit();
@@ -259,7 +263,11 @@ export class ValidationStream {
     // A timeout says nothing about the connection if the peer has responded since the item was
     // written, or if the item spent most of its deadline in the queue (P-116).
     const isSilent = this.#heardAtMs <= sentAtMs && item.endsAtMs - sentAtMs >= deadlineMs / 2;
-    if (isSilent) sent.onChannel.ranOut(this.#address);
+    if (isSilent) {
+      sent.onChannel.ranOut(this.#address);
+      // The next stream goes to the next authority instance.
+      this.retire();
+    }
     const isConnected = this.#address !== this.#opened.client.getChannel().getTarget();
     item.reject(
       isConnected || item.isUnknown

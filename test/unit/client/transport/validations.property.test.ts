@@ -1,10 +1,12 @@
-// The schedules of `test/schedules` drive the cache alone. These drive a whole client, with its
-// batches and shared requests, through calls that are late, fail, or are overtaken by revocations.
+// The schedules of `test/schedules` drive the cache alone. These drive a whole client through
+// responses that are late, reordered, lost or overtaken by revocations.
 
 import type { ValidationReply } from "#client/base/session.js";
 import { sessionIdOf } from "#client/base/token.js";
 import type { BatchReply, ValidateCall } from "#client/transport/transport.js";
 import type { Validation } from "#client/validating/validation.js";
+import { ValidationOutcome } from "@coatcheck/proto";
+import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../fixtures/manual-clock.js";
@@ -13,19 +15,30 @@ import { pick, seededRandom } from "../../../../fixtures/seeded-random.js";
 import { tokenIn, yesTo } from "../support/batching-bench.js";
 import { createBench } from "../support/client-bench.js";
 import { failed, FakeTransport } from "../support/fake-transport.js";
+import type { FakeValidationCall, WrittenItem } from "../support/fake-validation-streams.js";
 import { L_MS, range, reply, rev, revoked } from "../support/fixtures.js";
+import {
+  createStreamBench,
+  failureOf,
+  resultOf,
+  type ItemResult,
+} from "../support/stream-bench.js";
 
-const SCHEDULES = 100;
+const SCHEDULES = 60;
 const STEPS = 60;
 const TOKENS = Array.from({ length: 24 }, (_, index) => tokenIn(0, index));
 const DELAYS_MS = [0, 0, 1, 2, 4, 6, 40, 400, 2_000];
+const CREDITS = [1, 2, 8, 256];
+const STREAM_FAILURES = [status.UNAVAILABLE, status.CANCELLED, status.UNKNOWN];
 const FAILURES = [failed("unreachable"), failed("internal"), failed("rate-limited", 20)];
 
 /** An authority behind a network that keeps no deadline. */
 class SlowAuthority extends FakeTransport {
   readonly ends = new Map<string, { atMs: number; isTold: boolean }>();
   clock = new ManualClock();
-  batched = 0;
+  /** The number of validations that arrived in a batch or on a stream. */
+  items = 0;
+  readonly violations: string[] = [];
   readonly #random: () => number;
 
   constructor(random: () => number) {
@@ -38,8 +51,31 @@ class SlowAuthority extends FakeTransport {
   }
 
   async validateBatch(calls: readonly ValidateCall[]): Promise<BatchReply> {
-    this.batched += calls.length;
+    this.items += calls.length;
     return await this.#exchange(() => calls.map((call) => this.#failure() ?? this.#answer(call)));
+  }
+
+  /** Serves a stream: each item takes its own time, and any response may change the credit. */
+  serve(call: FakeValidationCall): void {
+    const stream = { credit: 16, lastId: 0, outstanding: 0 };
+    call.on("written", (items: readonly WrittenItem[]) => {
+      this.items += items.length;
+      stream.outstanding += items.length;
+      if (stream.outstanding > stream.credit) this.violations.push("the credit was exceeded");
+      for (const item of items) {
+        if (item.id <= stream.lastId) this.violations.push("an id was reused");
+        stream.lastId = item.id;
+        void this.#serveItem(item).then((result) => {
+          stream.outstanding -= 1;
+          stream.credit = pick(this.#random, CREDITS);
+          const chance = this.#random();
+          if (chance < 0.04) call.fail(pick(this.#random, STREAM_FAILURES));
+          // A call that has failed still gets responses, which the client must ignore.
+          const results = chance > 0.98 ? [result, result] : [result];
+          call.respond({ items: results, credit: stream.credit, retiring: chance > 0.95 });
+        });
+      }
+    });
   }
 
   /** Revokes a token. The stream loses half of the events. */
@@ -55,6 +91,15 @@ class SlowAuthority extends FakeTransport {
   #answer(call: ValidateCall): ValidationReply {
     if (!this.ends.has(call.token)) return yesTo(call, this.ends.size);
     return reply({ outcome: "revoked", session: undefined, asOf: rev(this.ends.size) });
+  }
+
+  async #serveItem(item: WrittenItem): Promise<ItemResult> {
+    await this.#travel();
+    const isRevoked = this.ends.has(item.request?.token ?? "");
+    const outcome = isRevoked ? ValidationOutcome.REVOKED : ValidationOutcome.VALID;
+    const result = resultOf(item, this.ends.size, outcome);
+    await this.#travel();
+    return this.#random() < 0.1 ? failureOf(item, status.UNAVAILABLE) : result;
   }
 
   #failure() {
@@ -91,13 +136,24 @@ function faultOf({ ends, clock }: SlowAuthority, token: string, answer: Validati
     : undefined;
 }
 
-describe("the promise with batches", () => {
+async function onStreams(authority: SlowAuthority) {
+  const bench = await createStreamBench({}, authority);
+  bench.channel.onCall = (call) => {
+    authority.serve(call);
+  };
+  return bench;
+}
+
+describe.each([
+  ["streams", onStreams],
+  ["a custom transport's batches", (authority: SlowAuthority) => createBench({}, authority)],
+])("the staleness bound with %s", (_, start) => {
   it("holds under every schedule, and every caller is answered (R1, P-112)", async () => {
     const random = seededRandom(SEED);
-    const seen = { batched: 0, valid: 0, invalid: 0, unavailable: 0, stale: 0 };
+    const seen = { items: 0, valid: 0, invalid: 0, unavailable: 0, stale: 0 };
     for (let schedule = 0; schedule < SCHEDULES; schedule += 1) {
       const authority = new SlowAuthority(random);
-      await using bench = await createBench({}, authority);
+      await using bench = await start(authority);
       const { client, clock } = bench;
       authority.clock = clock;
       authority.syncAt = undefined;
@@ -116,9 +172,10 @@ describe("the promise with batches", () => {
       await clock.advanceAsync(10 * L_MS);
       expect(client.status().inFlight, `seed ${SEED}`).toBe(0);
       expect((await Promise.all(faults)).filter(Boolean), `seed ${SEED}`).toEqual([]);
-      seen.batched += authority.batched;
+      expect(authority.violations, `seed ${SEED}`).toEqual([]);
+      seen.items += authority.items;
     }
-    expect(Math.min(seen.batched, seen.valid, seen.invalid, seen.unavailable)).toBeGreaterThan(
+    expect(Math.min(seen.items, seen.valid, seen.invalid, seen.unavailable)).toBeGreaterThan(
       SCHEDULES,
     );
   });

@@ -1,0 +1,104 @@
+import { EventEmitter } from "node:events";
+
+import type { Clock } from "#client/base/clock.js";
+import { OpenCalls } from "#client/transport/open-calls.js";
+import { RetryBudget } from "#client/transport/retry.js";
+import type { CallParts } from "#client/transport/unary-call.js";
+import {
+  StreamValidationsRequest,
+  type SessionServiceClient,
+  type StreamValidationsResponse,
+} from "@coatcheck/proto";
+import { Metadata, type status } from "@grpc/grpc-js";
+
+/** An item as the authority receives it. */
+export type WrittenItem = StreamValidationsRequest["items"][number];
+
+/** A StreamValidations call whose authority is played by a test. */
+export class FakeValidationCall extends EventEmitter {
+  readonly messages: WrittenItem[][] = [];
+  bytes = 0;
+  state: "open" | "half-closed" | "cancelled" = "open";
+  peer = "10.0.0.1:7443";
+
+  get items(): WrittenItem[] {
+    return this.messages.flat();
+  }
+
+  write(message: Buffer): void {
+    if (this.state !== "open") throw new Error(`A message was written to a ${this.state} stream`);
+    const { items } = StreamValidationsRequest.decode(message);
+    this.bytes += message.length;
+    this.messages.push(items);
+    this.emit("written", items);
+  }
+
+  end(): void {
+    this.state = "half-closed";
+  }
+
+  /** @public Called by the SDK. */
+  cancel(): void {
+    this.state = "cancelled";
+  }
+
+  /** @public Called by the SDK. */
+  getPeer(): string {
+    return this.peer;
+  }
+
+  respond(response: Partial<StreamValidationsResponse> = {}): void {
+    this.emit("data", { items: [], credit: 256, retiring: false, ...response });
+  }
+
+  fail(code: status, details = "failed"): void {
+    this.emit("error", { code, details, metadata: new Metadata() });
+  }
+}
+
+/** A channel that records its validation streams, and the timeouts that are reported to it. */
+export class FakeValidationChannel {
+  readonly calls: FakeValidationCall[] = [];
+  timeouts = 0;
+  client = this.#newClient();
+  onCall: ((call: FakeValidationCall) => void) | undefined;
+
+  get last(): FakeValidationCall {
+    const call = this.calls.at(-1);
+    if (call === undefined) throw new Error("No validation stream was opened");
+    return call;
+  }
+
+  /** Returns the dependencies of the code under test, with a new retry budget. */
+  parts(clock: Clock): CallParts<SessionServiceClient> {
+    const retries = {
+      clock,
+      randomness: { fraction: () => 0.5 },
+      budget: new RetryBudget(),
+      ejector: { moves: 0, suspect: () => undefined },
+    };
+    const parts = { channel: this, open: new OpenCalls(), retries };
+    return parts as unknown as CallParts<SessionServiceClient>;
+  }
+
+  replace(): void {
+    this.client = this.#newClient();
+  }
+
+  /** @public Called by the SDK. */
+  call(): object {
+    return { client: this.client, ended: () => undefined, ranOut: () => (this.timeouts += 1) };
+  }
+
+  #newClient(): object {
+    return {
+      getChannel: () => ({ getTarget: () => "target" }),
+      makeBidiStreamRequest: () => {
+        const call = new FakeValidationCall();
+        this.calls.push(call);
+        this.onCall?.(call);
+        return call;
+      },
+    };
+  }
+}
