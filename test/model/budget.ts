@@ -16,6 +16,8 @@ export interface Scope {
   readonly reassertions: number;
   /** The client asks about a token. */
   readonly questions: number;
+  /** The validation stream breaks, and its requests wait to be written again. */
+  readonly cuts: number;
   readonly syncs: number;
   /** The client opens a stream. */
   readonly streams: number;

@@ -3,6 +3,9 @@ import type { AuthorityInput, AuthorityOutput } from "./parts/authority-part.js"
 /** A question that only reads: it may be answered at any moment while it is on its way. */
 export type Reading = Extract<AuthorityInput, { kind: "validate" | "sync" }>;
 
+/** A validation request. */
+export type Validate = Extract<Reading, { kind: "validate" }>;
+
 /** An answer that the client may get. */
 export type Answer = Extract<AuthorityOutput, { kind: "answer" | "synced" }>;
 

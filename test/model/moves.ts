@@ -1,6 +1,6 @@
 import type { Budget, Scope } from "./budget.js";
 import type { Configuration } from "./configurations.js";
-import type { Exchange } from "./exchanges.js";
+import type { Exchange, Validate } from "./exchanges.js";
 import type { AuthorityInput, AuthorityView } from "./parts/authority-part.js";
 import type { ModelSession } from "./parts/sessions.js";
 import type { WorldState } from "./world.js";
@@ -13,6 +13,9 @@ export type Move =
   /** The store answers the pulls that are on their way. */
   | { readonly kind: "pulled" }
   | { readonly kind: "ask"; readonly session: ModelSession }
+  | { readonly kind: "cut" }
+  /** A request of a broken validation stream is written to the next one. */
+  | { readonly kind: "resend"; readonly request: Validate }
   | { readonly kind: "ask-sync" }
   | { readonly kind: "open" }
   /** A question gets one of the answers that it may get. */
@@ -56,6 +59,9 @@ export function movesOf(
   if (budget.left(state.left, "questions") > 0) {
     for (const session of configuration.sessions) moves.push({ kind: "ask", session });
   }
+  const isValidating = state.exchanges.some(({ reading }) => reading.kind === "validate");
+  if (isValidating && budget.left(state.left, "cuts") > 0) moves.push({ kind: "cut" });
+  for (const request of state.queued) moves.push({ kind: "resend", request });
   if (budget.left(state.left, "syncs") > 0) moves.push({ kind: "ask-sync" });
   if (budget.left(state.left, "streams") > 0) moves.push({ kind: "open" });
   if (budget.left(state.left, "steps") > 0) moves.push({ kind: "pass" });
@@ -116,6 +122,7 @@ function listChanges(
         })),
       );
     case "questions":
+    case "cuts":
     case "syncs":
     case "streams":
     case "steps":

@@ -31,6 +31,10 @@ function showMove(world: World, state: WorldState, move: Move): string {
       return "the store answers the pulls that it was sent";
     case "ask":
       return `the client asks about ${move.session.name}`;
+    case "cut":
+      return "the validation stream breaks";
+    case "resend":
+      return `the client writes its request for ${move.request.session.name} again`;
     case "ask-sync":
       return "the client asks for a Sync";
     case "open":

@@ -1,6 +1,13 @@
 import { Budget } from "./budget.js";
 import { type Configuration, L_MS } from "./configurations.js";
-import { type Answer, type Exchange, Exchanges, Numbering, type Reading } from "./exchanges.js";
+import {
+  type Answer,
+  type Exchange,
+  Exchanges,
+  Numbering,
+  type Reading,
+  type Validate,
+} from "./exchanges.js";
 import { featuresOf } from "./features.js";
 import { type Move, movesOf } from "./moves.js";
 import type { AuthorityInput, AuthorityOutput, AuthorityView } from "./parts/authority-part.js";
@@ -22,6 +29,8 @@ export interface WorldState {
   readonly stranded: number | undefined;
   readonly truth: Truth;
   readonly exchanges: readonly Exchange[];
+  /** The requests whose validation stream broke, and that have not been written again. */
+  readonly queued: readonly Validate[];
   /** The messages of the stream on their way, in order, by number. */
   readonly messages: readonly number[];
   /** The budget of what may still happen. */
@@ -97,6 +106,7 @@ export class World {
         sessions.map(() => NEVER),
       ),
       exchanges: [],
+      queued: [],
       messages: [],
       left: whole,
     };
@@ -110,9 +120,11 @@ export class World {
   }
 
   /** Equal keys mean equal states. */
-  keyOf({ client, authority, stranded, truth, exchanges, messages, left }: WorldState): string {
+  keyOf(state: WorldState): string {
+    const { client, authority, stranded, truth, exchanges, queued, messages, left } = state;
     let key = `${client},${authority},${stranded ?? ""},${truth.id},${left}`;
     for (const { id } of exchanges) key += `:${id}`;
+    for (const { slot } of queued) key += `q${slot}`;
     for (const message of messages) key += `;${message}`;
     return key;
   }
@@ -162,6 +174,14 @@ export class World {
         const { session } = move;
         const key = `ask ${session.name} ${slot}`;
         return this.#ask(this.#spend(state, "questions"), key, { kind: "ask", slot, session });
+      }
+      case "cut":
+        return this.#cut(this.#spend(state, "cuts"));
+      case "resend": {
+        const { slot, session } = move.request;
+        const queued = state.queued.filter((other) => other !== move.request);
+        const key = `ask ${session.name} ${slot}`;
+        return this.#ask({ ...state, queued }, key, { kind: "ask", slot, session });
       }
       case "ask-sync": {
         const slot = freeSlot(state, "sync");
@@ -213,6 +233,15 @@ export class World {
     return next && this.#configuration.lifeMs <= L_MS
       ? this.#reach(next, PASS)
       : next && this.#checked(next);
+  }
+
+  #cut(state: WorldState): WorldState | undefined {
+    const cut = state.exchanges.flatMap(({ reading }) =>
+      reading.kind === "validate" ? reading : [],
+    );
+    const exchanges = state.exchanges.filter(({ reading }) => reading.kind !== "validate");
+    const queued = [...state.queued, ...cut].sort((one, other) => one.slot - other.slot);
+    return this.#tell({ ...state, exchanges, queued }, "cut", { kind: "cut" });
   }
 
   /** The client sends something. */
@@ -325,9 +354,10 @@ export class World {
 const PULLED: AuthorityInput = { kind: "pulled" };
 const PASS: AuthorityInput = { kind: "pass" };
 
-function freeSlot({ exchanges }: WorldState, kind: Reading["kind"]): number {
+function freeSlot({ exchanges, queued }: WorldState, kind: Reading["kind"]): number {
+  const readings = [...exchanges.map(({ reading }) => reading), ...queued];
   for (let slot = 0; ; slot += 1) {
-    const isTaken = exchanges.some(({ reading }) => reading.kind === kind && reading.slot === slot);
+    const isTaken = readings.some((reading) => reading.kind === kind && reading.slot === slot);
     if (!isTaken) return slot;
   }
 }

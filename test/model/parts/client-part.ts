@@ -5,18 +5,19 @@ import type { ValidationReply } from "#client/base/session.js";
 import type { Facts } from "#client/cache/entry-table.js";
 import type { PendingSync } from "#client/cache/log-follower.js";
 import { type CacheLimits, ValidationCache } from "#client/cache/validation-cache.js";
-import type { PendingValidation } from "#client/cache/verdict.js";
 
 import { concerns, ends } from "../../schedules/checks.js";
 import type { AuthorityInput } from "./authority-part.js";
 import { describeState, ROOMY } from "./describe-state.js";
 import type { ModelSession } from "./sessions.js";
+import { StreamedRequests } from "./streamed-requests.js";
 
 /** Something that happens to the client. `slot` names a question on its way. */
 export type ClientInput =
   | { readonly kind: "pass" }
   | { readonly kind: "ask"; readonly slot: number; readonly session: ModelSession }
   | { readonly kind: "answer"; readonly slot: number; readonly reply: ValidationReply }
+  | { readonly kind: "cut" }
   | { readonly kind: "ask-sync"; readonly slot: number }
   | { readonly kind: "open" }
   | { readonly kind: "synced"; readonly slot: number; readonly reply: SyncReply }
@@ -64,11 +65,13 @@ interface ClientOptions {
   readonly ageMaxMs: number;
 }
 
-/** The shipped cache, with its questions on their way. */
+/** The shipped cache and validation stream, with its questions on their way. */
 export class ClientPart {
   readonly #options: ClientOptions;
   readonly #cache: ValidationCache;
-  readonly #questions = new Map<number, { question: PendingValidation; session: ModelSession }>();
+  readonly #stream = new StreamedRequests();
+  /** For each request: its session, and the client's position when it was last written. */
+  readonly #questions = new Map<number, { session: ModelSession; applied: Revision | undefined }>();
   readonly #syncs = new Map<number, PendingSync>();
   /** The events that were heard in their place, by which their sessions must not come back. */
   readonly #applied: RevocationEvent[] = [];
@@ -88,10 +91,14 @@ export class ClientPart {
         return NOTHING;
       case "ask": {
         const { slot, session } = input;
-        const question = this.#cache.ask(session.id, this.#now());
-        this.#questions.set(slot, { question, session });
+        this.#stream.write(slot, () => this.#cache.ask(session.id, this.#now()));
+        const { applied } = this.#cache.partitions[session.partition] ?? {};
+        this.#questions.set(slot, { session, applied });
         return { sent: { kind: "validate", slot, session } };
       }
+      case "cut":
+        this.#stream.cut();
+        return NOTHING;
       case "ask-sync": {
         const { slot } = input;
         const question = this.#cache.askSync(this.#now());
@@ -126,6 +133,7 @@ export class ClientPart {
       {
         cache: this.#cache,
         questions: this.#questions,
+        captures: this.#stream.captures,
         syncs: this.#syncs,
         fault: this.#fault,
         // By their places, because the order of two partitions is no difference.
@@ -170,8 +178,12 @@ export class ClientPart {
   #answer(slot: number, reply: ValidationReply): ClientOutput {
     const asked = this.#questions.get(slot);
     this.#questions.delete(slot);
+    const question = this.#stream.respond(slot);
     if (asked === undefined) throw new Error("Nobody asked this question");
-    const { question, session } = asked;
+    const { session, applied } = asked;
+    if (question?.sessionId !== session.id) {
+      throw new Error(`The response about ${session.name} is paired with another request`);
+    }
     const now = this.#now();
     const verdict = this.#cache.judge(question, reply, now);
     const kept = this.#entryOf(session);
@@ -181,8 +193,7 @@ export class ClientPart {
     const { facts } = verdict;
     this.#expectAlive(session, facts);
     if (refusal === undefined) this.#expectSafeFill(session, facts, kept);
-    const { appliedAtSend } = question;
-    if (appliedAtSend !== undefined && compareRevisions(facts.asOf, appliedAtSend) < 0) {
+    if (applied !== undefined && compareRevisions(facts.asOf, applied) < 0) {
       this.#fault ??= `I10: the answer about ${session.name} is older than what had been applied`;
     }
     return { accepted: { session, asOf: facts.asOf } };
