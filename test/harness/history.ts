@@ -160,6 +160,18 @@ interface StreamBroken {
   readonly sentence: string;
 }
 
+/** How a service's validations have travelled since it started. */
+export interface Carried {
+  /** The results that arrived on a validation stream. */
+  readonly streamed: number;
+  /** The unary ValidateSession calls. */
+  readonly unary: number;
+  /** The items that had no result when their stream ended. */
+  readonly cut: number;
+  /** The results that arrived after their deadline. */
+  readonly late: number;
+}
+
 /** A record as a process writes it. */
 type Entry =
   | Sent
@@ -171,7 +183,8 @@ type Entry =
   | Unfollowed
   | Read
   | ResetRead
-  | StreamBroken;
+  | StreamBroken
+  | ({ readonly kind: "carried"; readonly atMs: number } & Carried);
 
 /** A record with the name of the process that wrote it. */
 export type Recorded<Record extends Entry = Entry> = Record & { readonly by: string };

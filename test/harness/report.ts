@@ -2,6 +2,7 @@ import type { Evidence } from "./checks/evidence.js";
 import { findStaleAccepts } from "./checks/staleness.js";
 import type { Violation } from "./checks/violation.js";
 import { episodeAt } from "./episode.js";
+import type { Carried, Recorded } from "./history.js";
 
 const HEADS = ["fault", "times", "accepted after its end", "well again after", "promises broken"];
 
@@ -34,6 +35,21 @@ export function tableOf(evidence: Evidence, violations: readonly Violation[]): s
   return [HEADS, ...rows]
     .map((row) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join("  "))
     .join("\n");
+}
+
+/** Adds up how the validations of all service processes travelled. */
+export function totalCarried(records: readonly Recorded[]): Carried {
+  const last = new Map<string, Carried>();
+  for (const record of records) if (record.kind === "carried") last.set(record.by, record);
+  function total(name: keyof Carried): number {
+    return [...last.values()].reduce((sum, counts) => sum + counts[name], 0);
+  }
+  return {
+    streamed: total("streamed"),
+    unary: total("unary"),
+    cut: total("cut"),
+    late: total("late"),
+  };
 }
 
 /** Says how many of so many, and of a zero what it leaves open at 95 %: 3/n, by the rule of three. */

@@ -13,7 +13,7 @@ import { type CourseOptions, NO_FAULT, runCourse } from "./course.js";
 import { ALL_FAULTS } from "./faults/faults.js";
 import { choosePairs, PAIRED } from "./faults/pairs.js";
 import { readHistories } from "./history.js";
-import { outOf, tableOf } from "./report.js";
+import { outOf, tableOf, totalCarried } from "./report.js";
 import { L_MS, MAX_LAG_MS, Site } from "./site/site.js";
 
 /*
@@ -58,15 +58,22 @@ async function main(options: CourseOptions): Promise<void> {
   const { episodes, violations: troubles } = await runCourse(site, options);
   await site.stop();
 
-  const evidence = gatherEvidence(readHistories(folder), episodes, BOUNDS);
+  const records = readHistories(folder);
+  const evidence = gatherEvidence(records, episodes, BOUNDS);
   const findings = CHECKS.map((check) => check(evidence));
   const violations = [...troubles, ...findings.flatMap((finding) => finding.violations)];
   print(`\n${tableOf(evidence, violations)}\n`);
   print(tellCases(findings));
+  const { streamed, late, cut, unary } = totalCarried(records);
+  print(
+    `Validations: ${streamed} results over streams (${late} after their deadline), ` +
+      `${cut} items on streams that broke, ${unary} unary calls`,
+  );
   if (violations.length === 0) {
     print(`Promises broken, of the tokens that ended: ${outOf(0, evidence.trials.length)}`);
     rmSync(folder, { recursive: true });
-    if (evidence.trials.length === 0) process.exitCode = EXIT.unshown;
+    if (streamed <= unary) print("NOT PUT TO THE TEST: the validation stream");
+    if (evidence.trials.length === 0 || streamed <= unary) process.exitCode = EXIT.unshown;
     return;
   }
   print(tell(violations));

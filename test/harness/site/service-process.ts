@@ -1,5 +1,6 @@
 import { startChild } from "../../../fixtures/child.js";
 import type { CutProxy } from "../../../fixtures/cut-proxy.js";
+import type { Carried } from "../history.js";
 import type { Report, ServiceNews, ServiceOptions, Shared, Success } from "../traffic/messages.js";
 import { SiteProcess } from "./site-process.js";
 import type { WallClock } from "./wall-clock.js";
@@ -24,6 +25,8 @@ interface ServiceProcessOptions {
 /** A service, and its ways to the authority. */
 export class ServiceProcess extends SiteProcess {
   readonly links: readonly ServiceLinks[];
+  /** How its validations have travelled, as it reported last. */
+  carried: Carried = { streamed: 0, unary: 0, cut: 0, late: 0 };
   readonly #options: ServiceProcessOptions;
   #report: Report | undefined;
   readonly #succeeded = new Set<Success>();
@@ -64,6 +67,7 @@ export class ServiceProcess extends SiteProcess {
           return;
         }
         this.#report = news;
+        this.carried = news.carried;
         for (const success of news.succeeded) this.#succeeded.add(success);
       },
     });

@@ -1,6 +1,6 @@
 import type { Freshness, Revision } from "@coatcheck/client";
 
-import type { Operation, Ticket } from "../history.js";
+import type { Carried, Operation, Ticket } from "../history.js";
 
 /** The arguments of a service process. */
 export interface ServiceOptions {
@@ -47,6 +47,7 @@ export interface Report {
   readonly succeeded: readonly Success[];
   /** The time of its wall clock. */
   readonly wallMs: number;
+  readonly carried: Carried;
 }
 
 /** A call that succeeded. */

@@ -8,6 +8,7 @@ import { HistoryWriter } from "../history.js";
 import { Caller } from "./caller.js";
 import type { ServiceNews, ServiceOptions, Order, Success } from "./messages.js";
 import { Prober } from "./prober.js";
+import { tapValidations } from "./stream-tap.js";
 
 /*
  * A microservice that links the SDK, as a process of its own. It validates what it and the other
@@ -19,6 +20,8 @@ import { Prober } from "./prober.js";
 const ROUND_MS = 8;
 /** The time between two reports to the harness, in ms. */
 const REPORT_MS = 25;
+/** The time between two records of how validations travelled, in ms. */
+const COUNT_MS = 500;
 /** The calls that a service makes side by side, and the pause after each, in ms. */
 const CALLS_AT_ONCE = 3;
 const PAUSE_MS = 250;
@@ -27,6 +30,7 @@ const options = JSON.parse(process.argv[2] ?? "{}") as ServiceOptions;
 const { name, target, watchTarget } = options;
 const random = seededRandom(options.seed);
 const history = new HistoryWriter(options.folder, name);
+const carried = tapValidations();
 const client = createSessionClient({
   target,
   watchTarget,
@@ -64,7 +68,14 @@ function tell(news: ServiceNews): void {
 
 function report(): void {
   const { state, isStreaming } = client.status();
-  tell({ kind: "report", state, isStreaming, succeeded: [...succeeded], wallMs: Date.now() });
+  tell({
+    kind: "report",
+    state,
+    isStreaming,
+    succeeded: [...succeeded],
+    wallMs: Date.now(),
+    carried,
+  });
   succeeded.clear();
 }
 
@@ -99,6 +110,13 @@ async function keepReporting(): Promise<void> {
   }
 }
 
+async function keepCounting(): Promise<void> {
+  while (!isOver) {
+    await sleep(COUNT_MS);
+    history.write({ kind: "carried", atMs: machineNowMs(), ...carried });
+  }
+}
+
 async function keepCalling(): Promise<void> {
   while (!isOver) {
     await caller.callOnce();
@@ -109,6 +127,7 @@ async function keepCalling(): Promise<void> {
 await Promise.all([
   keepProbing(),
   keepReporting(),
+  keepCounting(),
   ...Array.from({ length: CALLS_AT_ONCE }, keepCalling),
 ]);
 prober.finish();
