@@ -173,6 +173,18 @@ def live_through_it(address):
     assert [i.response.outcome for i in batch.items] == [
         ses.VALIDATION_OUTCOME_VALID, ses.VALIDATION_OUTCOME_NOT_FOUND,
     ]
+    item = svc.StreamValidationsRequest.Item
+    messages = [
+        svc.StreamValidationsRequest(
+            items=[item(id=i, request=svc.ValidateSessionRequest(tenant_id=t, token=created.token))]
+        )
+        for i, t in ((1, tenant), (300, "other"))
+    ]
+    responses = list(sessions.StreamValidations(iter(messages)))
+    assert all(1 <= r.credit <= 256 and not r.retiring for r in responses)
+    assert {i.id: i.response.outcome for r in responses for i in r.items} == {
+        1: ses.VALIDATION_OUTCOME_VALID, 300: ses.VALIDATION_OUTCOME_NOT_FOUND,
+    }
     touched = sessions.TouchSessions(
         svc.TouchSessionsRequest(
             items=[
@@ -185,7 +197,7 @@ def live_through_it(address):
     assert list(touched.outcomes) == [ses.VALIDATION_OUTCOME_VALID]
     listed = sessions.ListSessions(svc.ListSessionsRequest(tenant_id=tenant, subject=subject))
     assert [s.session_id for s in listed.sessions] == [session_id]
-    print("batch, touch, list: agree")
+    print("batch, stream, touch, list: agree")
 
     updated = sessions.UpdateSession(
         svc.UpdateSessionRequest(

@@ -51,7 +51,7 @@ describe("a Python client", () => {
         expect.stringMatching(/^stubs: generated from \d+ files$/),
         "create: one session, a repeat is handed the same token",
         "validate: VALID with facts, MALFORMED, INSUFFICIENT_AAL",
-        "batch, touch, list: agree",
+        "batch, stream, touch, list: agree",
         "update: attributes changed, CHANGED on the stream",
         "rotate: the old token is dead at once",
         "revoke: final, REVOKED on the stream, the record explains itself",

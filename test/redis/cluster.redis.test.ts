@@ -6,14 +6,17 @@ import { mintSessionId } from "#server/session/token.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
 import { eventually } from "../../fixtures/eventually.js";
+import { SessionApi } from "../../fixtures/session-api.js";
 import type { StoreHarness } from "../../fixtures/store-harness.js";
 import { cause, freshDigest, request, subjectOf, TENANT, World } from "../contract/world.js";
 import { CollectedLog } from "../support/collected-log.js";
 import { CLUSTER_RIGHTS, RIGHTS } from "../support/least-rights.js";
 import { type RedisCluster, startRedisCluster } from "../support/redis-cluster.js";
+import { TestValidations } from "../support/validation-stream.js";
 
 describe("the store on a Redis Cluster of three nodes", () => {
   let cluster: RedisCluster;
@@ -72,6 +75,36 @@ describe("the store on a Redis Cluster of three nodes", () => {
       expect.stringContaining("within store_wait_max; this request was not sent"),
       "none",
     ]);
+  });
+
+  it("sends the results of a validation stream past those of a frozen node (P-120)", async () => {
+    const authority = await createAuthority({
+      createStore: (options) =>
+        createRedisStore({
+          ...options,
+          dangerousRedis: true,
+          url: cluster.url,
+          namespace: "items:",
+        }),
+    });
+    const api = new SessionApi(authority.address);
+    onTestFinished(async () => {
+      cluster.servers[0]?.resume();
+      api.close();
+      await authority.close();
+    });
+    await eventually(() => authority.isReady);
+    const frozen = await api.create({ tenantId: TENANT, subject: subjectOf(0) });
+    const other = await api.create({ tenantId: TENANT, subject: subjectOf(PARTITION_COUNT - 1) });
+    const stream = new TestValidations(api);
+
+    cluster.servers[0]?.pause();
+    stream.send([frozen, other].map(({ token }) => ({ tenantId: TENANT, token })));
+
+    expect(await stream.outcomeOf(2)).toBe("VALID");
+    expect(stream.results.map(({ id }) => id)).toEqual([2]);
+    cluster.servers[0]?.resume();
+    expect(await stream.outcomeOf(1)).toBe("VALID");
   });
 
   it("serves every partition, each from the node of its slot", async () => {

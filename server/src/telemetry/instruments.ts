@@ -616,7 +616,7 @@ export const MEASURED = {
     unit: "s",
     labels: ["rpc.method", "rpc.response.status_code"],
     meaning:
-      "Time from the start of a call's handler until its status is sent. A stream is counted when it ends",
+      "Time from the start of a call's handler until its status is sent. A watch stream is counted when it ends, a validation stream when it opens, and each of its items as a `ValidateSession` call",
   },
   scripts: {
     name: "coatcheck_script_duration_seconds",

@@ -62,7 +62,7 @@ export class ItemStream {
   #isScheduled = false;
   #isWriting = false;
   #isRetiring = false;
-  #activeAtMs: number;
+  #idleMs = 0;
   /** The status to end with, once the stream accepts no more items. */
   #status: RpcError | "ok" | undefined;
   #onEnded: (() => void) | undefined;
@@ -75,7 +75,6 @@ export class ItemStream {
     this.connection = this.#transport?.session;
     this.#transfer = transferOf(this.#transport);
     this.#transfer?.countMessages();
-    this.#activeAtMs = owner.clock.monotonicMs();
     this.ended = new Promise((resolve) => {
       this.#onEnded = resolve;
     });
@@ -91,9 +90,9 @@ export class ItemStream {
   }
 
   /** Counts newly arrived items as outstanding. Each of them needs one `send`. */
-  accept(count: number, nowMs: number): void {
+  accept(count: number): void {
     this.outstanding += count;
-    if (count > 0) this.#activeAtMs = nowMs;
+    if (count > 0) this.#idleMs = 0;
   }
 
   /** Queues a result for the next response. */
@@ -106,9 +105,9 @@ export class ItemStream {
   }
 
   /** Retires the stream if it is idle or if its connection accepts no new streams. */
-  review(nowMs: number): void {
-    const isIdle = this.outstanding === 0 && nowMs - this.#activeAtMs >= IDLE_MS;
-    if (isIdle || this.#isConnectionClosing()) this.retire();
+  review(sinceLastMs: number): void {
+    if (this.outstanding === 0) this.#idleMs += sinceLastMs;
+    if (this.#idleMs >= IDLE_MS || this.#isConnectionClosing()) this.retire();
   }
 
   /** Asks the client to half-close the stream, and ends the stream if the client does not. */

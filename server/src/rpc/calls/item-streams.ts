@@ -89,8 +89,7 @@ export class ItemStreams {
   };
 
   readonly #review = (): void => {
-    const nowMs = this.clock.monotonicMs();
-    for (const stream of this.#open) stream.review(nowMs);
+    for (const stream of this.#open) stream.review(REVIEW_MS);
     this.#timer = this.#open.size > 0 ? this.clock.setTimer(REVIEW_MS, this.#review) : undefined;
   };
 }

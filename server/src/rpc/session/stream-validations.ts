@@ -115,6 +115,8 @@ class ItemReader {
     try {
       this.#identity = identityOf(this.#call, this.#calls.admission.identify(this.#call));
     } catch (error) {
+      // The client may have a newer key, which only a new stream can carry.
+      this.#stream.retire();
       this.#fail(error);
     }
   }
@@ -127,7 +129,7 @@ class ItemReader {
       return;
     }
     const arrivedAtMs = this.#calls.clock.monotonicMs();
-    this.#stream.accept(message.items.length, arrivedAtMs);
+    this.#stream.accept(message.items.length);
     for (const item of message.items) void this.#serve(item, arrivedAtMs);
   }
 
