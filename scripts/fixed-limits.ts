@@ -44,6 +44,12 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Page size of `ListWatchers`", 4000],
     ["Duration of incident mode", 7 * DAY_MS, "ms"],
   ],
+  "rpc/calls/item-stream.ts": [
+    ["Outstanding items on a `StreamValidations` stream", 256],
+    ["Results in one `StreamValidations` response", 262_144, "bytes"],
+    ["Time without items after which a validation stream retires", 30_000, "ms"],
+    ["Time for a client to half-close a retiring validation stream", 1000, "ms"],
+  ],
   "rpc/calls/revocation-waits.ts": [
     ["Time that a revocation without a deadline waits for Redis replicas", 10_000, "ms"],
   ],

@@ -36,7 +36,8 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "counter",
     unit: "{answer}",
     labels: ["outcome"],
-    meaning: "Validation results returned by this instance, counting each item of a batch",
+    meaning:
+      "Validation results returned by this instance, counting each item of a batch or stream",
     read: ({ outcomes }) => each(outcomes),
   },
   {
@@ -292,7 +293,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     kind: "gauge",
     unit: "{call}",
     labels: [],
-    meaning: "Unary calls that this instance is processing",
+    meaning: "Unary calls and stream items that this instance is processing",
     read: ({ callsInFlight }) => [[callsInFlight]],
   },
   {
