@@ -120,12 +120,6 @@ const WATCH = RevocationServiceService.watchRevocations.path;
 /** Returns the checks that limit connections and calls before grpc-js processes them. */
 export function listenerGuards({ guards, limits, calls, clock }: AuthorityParts): ListenerGuards {
   const { connections, held, metadata, backpressure, overload } = guards;
-  const services = [
-    sessionServiceDefinition,
-    RevocationServiceService,
-    AdminServiceService,
-    healthService,
-  ];
   return {
     connections,
     held,
@@ -136,6 +130,11 @@ export function listenerGuards({ guards, limits, calls, clock }: AuthorityParts)
     isWatch: (path) => path === WATCH,
     refuse: refuseLargeMetadata(metadata, calls.meter),
     shed: shedQueued(overload, calls.meter),
-    kindOf: callKinds(services.flatMap((service) => Object.values(service))),
+    kindOf: callKinds([
+      sessionServiceDefinition,
+      RevocationServiceService,
+      AdminServiceService,
+      healthService,
+    ]),
   };
 }

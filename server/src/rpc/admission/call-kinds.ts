@@ -11,7 +11,10 @@ interface Method {
  * Returns a function that classifies a call for backpressure. Revocations and Syncs have priority,
  * and so do health checks. An unknown method does too, because it fails without any work.
  */
-export function callKinds(methods: readonly Method[]): (path: string) => CallKind {
+export function callKinds(
+  services: readonly Readonly<Record<string, Method>>[],
+): (path: string) => CallKind {
+  const methods = services.flatMap((service) => Object.values(service));
   const kinds = new Map(methods.map((method) => [method.path, kindOf(method)]));
   return (path) => kinds.get(path) ?? "priority";
 }

@@ -1,0 +1,116 @@
+import { pinToCores } from "../../core/cores.js";
+import { interleave } from "../../core/rounds.js";
+import type { Figure, Scenario } from "../../core/scenario.js";
+import { findGhz, runGhz } from "../../ghz/program.js";
+import { filesOf, seedLoad } from "../../ghz/seed-load.js";
+import { ghzRound } from "../../load/ghz-rounds.js";
+import {
+  DEADLINE_MS,
+  DEFAULT_LIMITS,
+  preparePriorityCalls,
+  PRIORITY_CALLS_PER_SECOND,
+} from "../../load/priority-calls.js";
+import { seedHotSet, type Stage, startStage } from "../../load/stage.js";
+
+const LOAD = "validate-hot";
+const CONNECTIONS = 32;
+const WORKERS = 512;
+const ROUNDS = 3;
+
+/** The ghz flags of each case, given the instance's capacity. */
+const CASES: Readonly<Record<string, (capacity: number) => string[]>> = {
+  [`${WORKERS} workers`]: () => [`--concurrency=${WORKERS}`],
+  "A fixed rate of 1.5 × capacity": (capacity) => atRate(1.5 * capacity),
+  "A fixed rate of 3 × capacity": (capacity) => atRate(3 * capacity),
+};
+
+const QUANTITIES = {
+  offered: { unit: "×", better: "higher" },
+  goodput: { unit: "×", better: "higher" },
+  "revoke p99": { unit: "ms", better: "lower" },
+  "Sync p99": { unit: "ms", better: "lower" },
+  unanswered: { unit: "", better: "lower" },
+} as const;
+
+type Quantity = keyof typeof QUANTITIES;
+
+export const scenario: Scenario = {
+  title: "Overload under ghz",
+  question: "What happens under overload if the client queues the calls that find no free stream?",
+  tables: [
+    {
+      heading: "Load",
+      rows: Object.fromEntries(Object.keys(CASES).map((name) => [name, name])),
+      columns: {
+        "Offered, relative to capacity": "*: offered",
+        "Goodput, relative to capacity": "*: goodput",
+        "Revocation p99": "*: revoke p99",
+        "Sync p99": "*: Sync p99",
+        "Revocations and Syncs not answered in time": "*: unanswered",
+      },
+    },
+  ],
+  async run(bench) {
+    findGhz();
+    const limits = bench.quick ? {} : DEFAULT_LIMITS;
+    const stage = await startStage(bench, { limits, nodeArgs: ["--jitless"] });
+    const { server, Redis } = stage.processes;
+    const cores = pinToCores({ "the authority": server }, { ghz: process.pid, Redis });
+    await seedLoad(stage, LOAD, { sessions: await seedHotSet(bench, stage) });
+    const sides = Object.entries(CASES).map(([name, flagsAt]) => {
+      async function side({ isWarmUp }: { isWarmUp: boolean }): Promise<Record<Quantity, number>> {
+        const seconds = bench.quick || isWarmUp ? 1 : 6;
+        const { perSecond } = await ghzRound(stage, LOAD, [`--duration=${Math.min(2, seconds)}s`]);
+        return await overload(stage, flagsAt(perSecond), { capacity: perSecond, seconds });
+      }
+      return [name, side] as const;
+    });
+    const rounds = await interleave(bench, ROUNDS, Object.fromEntries(sides));
+    return {
+      figures: Object.entries(rounds).flatMap(([name, results]) =>
+        (Object.keys(QUANTITIES) as Quantity[]).map((quantity): Figure => {
+          const samples = results.map((result) => result[quantity]);
+          return { name: `${name}: ${quantity}`, ...QUANTITIES[quantity], samples };
+        }),
+      ),
+      notes: [
+        `ghz needs about as much CPU for a call as the authority, so it cannot overload an instance from one core. The instance is therefore slowed down with Node's \`--jitless\`. Its capacity is the rate that ghz reaches with 50 workers just before each load. ${cores}`,
+        `ghz uses ${CONNECTIONS} connections and a deadline of ${DEADLINE_MS / 1000} s, which includes a call's wait for a free stream. Goodput is measured over the last two thirds of the load. The lean generator sends ${PRIORITY_CALLS_PER_SECOND} revocations and ${PRIORITY_CALLS_PER_SECOND} Sync requests per second meanwhile, each on a connection of their own.`,
+      ],
+    };
+  },
+};
+
+function atRate(perSecond: number): string[] {
+  return [`--concurrency=${CONNECTIONS}`, "--async", `--rps=${Math.round(perSecond)}`];
+}
+
+async function overload(
+  stage: Stage,
+  flags: readonly string[],
+  { capacity, seconds }: { readonly capacity: number; readonly seconds: number },
+): Promise<Record<Quantity, number>> {
+  const sendPriorityCalls = await preparePriorityCalls(stage, seconds);
+  const [{ calls }, priority] = await Promise.all([
+    runGhz(filesOf(stage, LOAD, LOAD).config, [
+      ...flags,
+      `--connections=${CONNECTIONS}`,
+      `--timeout=${DEADLINE_MS}ms`,
+      `--duration=${seconds}s`,
+      "--count-errors",
+    ]),
+    sendPriorityCalls(),
+  ]);
+  const beginMs = calls.reduce((least, { startMs }) => Math.min(least, startMs), Infinity);
+  const steady = calls.filter(({ startMs, latencyMs }) => {
+    const endSeconds = (startMs + latencyMs - beginMs) / 1000;
+    return endSeconds >= seconds / 3 && endSeconds < seconds;
+  });
+  const succeeded = steady.filter(({ isOk }) => isOk);
+  const callsAtCapacity = (capacity * seconds * 2) / 3;
+  return {
+    ...priority,
+    offered: steady.length / callsAtCapacity,
+    goodput: succeeded.length / callsAtCapacity,
+  };
+}
