@@ -1,4 +1,9 @@
-import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from "node:http2";
+import {
+  constants,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from "node:http2";
 
 import type { Clock } from "../base/clock.js";
 import { CallQueue } from "./call-queue.js";
@@ -40,6 +45,14 @@ const FLOOD_CALLS = 1024;
 /** The store's target response time as a fraction of `store_wait_max`. Shedding starts at 0.5. */
 const STORE_FRACTION = 0.25;
 
+/**
+ * How long the surplus calls of a connection are refused instead of held back, after its client has
+ * cancelled a call while the connection was full. gRPC libraries send their oldest waiting call
+ * first, so once their queue is as long as the deadline, every call expires just after it is sent.
+ * Refusals empty that queue. They are not continued, because they cost capacity.
+ */
+const REFUSING_MS = 1000;
+
 const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
   M: 60_000,
@@ -71,13 +84,20 @@ export class Backpressure {
   /** Counts a call towards its connection's limit, and starts it now or queues it. */
   admit(call: ArrivingCall): void {
     const { stream, kind } = call;
-    if (stream.session !== undefined) this.#count(call, stream.session as ServerHttp2Session);
+    // grpc-js has not added its listener yet, and an unhandled error would end the process.
+    stream.on("error", ignore);
+    if (isOver(stream)) return;
+    const limit = this.#limitOf(stream.session as ServerHttp2Session);
+    limit.callerKey = call.callerKey;
+    if (kind === "budgeted" && this.#isRefusing(limit) && this.#isOverShare(limit)) {
+      call.refuse();
+      return;
+    }
+    this.#count(call, limit);
     if (kind !== "budgeted" || this.queue.tryStart()) {
       call.start();
       return;
     }
-    // grpc-js has not added its listener yet, and an unhandled error would end the process.
-    stream.on("error", ignore);
     this.queue.add(call.callerKey, {
       arrivedAtMs: this.#clock.monotonicMs(),
       start: (waitedMs) => {
@@ -96,18 +116,19 @@ export class Backpressure {
     this.budget.adapt(Math.max(ownRatio, storeMs / (storeWaitMaxMs * STORE_FRACTION)));
     this.#hasFlooded = false;
     for (const limit of this.#tight) {
-      limit.advertise(this.budget.slotsOf(limit.callerKey), false);
+      this.#advertise(limit, false);
       if (!limit.isTight) this.#tight.delete(limit);
     }
   }
 
-  #count({ stream, kind, callerKey }: ArrivingCall, session: ServerHttp2Session): void {
-    const limit = this.#limitOf(session);
+  #count({ stream, kind }: ArrivingCall, limit: StreamLimit): void {
     const slots = kind === "budgeted" ? 1 : 0;
-    limit.callerKey = callerKey;
     limit.open[kind] += 1;
     this.#outstanding += slots;
     stream.on("close", () => {
+      if (kind === "budgeted" && stream.rstCode === constants.NGHTTP2_CANCEL && limit.isFull) {
+        limit.refusesUntilMs = this.#clock.monotonicMs() + REFUSING_MS;
+      }
       limit.open[kind] -= 1;
       this.#outstanding -= slots;
     });
@@ -118,9 +139,23 @@ export class Backpressure {
       this.#hasFlooded = true;
       this.budget.divide();
     }
-    const mayLower = kind === "budgeted" && (isFlood || limit.isFull);
-    limit.advertise(this.budget.slotsOf(callerKey), mayLower);
+    this.#advertise(limit, kind === "budgeted" && (isFlood || limit.isFull));
     if (limit.isTight) this.#tight.add(limit);
+  }
+
+  #advertise(limit: StreamLimit, mayLower: boolean): void {
+    const slots = this.#isRefusing(limit) ? Infinity : this.budget.slotsOf(limit.callerKey);
+    limit.advertise(slots, mayLower);
+  }
+
+  #isRefusing({ refusesUntilMs }: StreamLimit): boolean {
+    return this.#clock.monotonicMs() < refusesUntilMs;
+  }
+
+  /** Half of the connection's streams stay free, so that the client can send the surplus. */
+  #isOverShare({ outstanding, callerKey }: StreamLimit): boolean {
+    const { streamsPerConnectionMax } = this.#limits;
+    return outstanding >= Math.min(this.budget.slotsOf(callerKey), streamsPerConnectionMax / 2);
   }
 
   #limitOf(session: ServerHttp2Session): StreamLimit {
@@ -155,5 +190,5 @@ function isOver(stream: ServerHttp2Stream): boolean {
 }
 
 function ignore(): void {
-  // The stream closes after an error, which is all that the queue needs to know.
+  // The stream closes after an error, which is all that matters here.
 }

@@ -23,6 +23,8 @@ export type CallKind = "budgeted" | "priority" | "long-lived";
 /** The stream limit of one connection. */
 export class StreamLimit implements Consumer {
   callerKey = "";
+  /** The time until which surplus calls are refused instead of held back. */
+  refusesUntilMs = -Infinity;
   readonly open: Record<CallKind, number> = { budgeted: 0, priority: 0, "long-lived": 0 };
   readonly #session: ServerHttp2Session;
   readonly #max: number;

@@ -42,7 +42,10 @@ beforeEach(async () => {
       kind: headers[":path"] === "/revoke" ? "priority" : "budgeted",
       callerKey: "shop",
       start: () => started.push({ stream, timeout: headers["grpc-timeout"] }),
-      refuse: () => refused.push(headers["grpc-timeout"]),
+      refuse: () => {
+        refused.push(headers["grpc-timeout"]);
+        stream.respond({}, { endStream: true });
+      },
     });
     onArrival(stream);
   });
@@ -69,7 +72,10 @@ async function roundTrip(client: ClientHttp2Session): Promise<void> {
 
 function send(client: ClientHttp2Session, count: number, headers: object = {}): void {
   for (let index = 0; index < count; index += 1) {
-    client.request({ ":path": "/validate", ...headers }).on("error", () => undefined);
+    client
+      .request({ ":path": "/validate", ...headers })
+      .on("error", () => undefined)
+      .resume();
   }
 }
 
@@ -111,6 +117,27 @@ describe("a connection's stream limit", () => {
     // Ten connections share what the last one leaves of the budget of 1,843.
     expect(await limitOf(last)).toBe(183);
     expect(await limitOf(revoker)).toBe(256);
+  });
+});
+
+describe("a client that cancels a call on a full connection", () => {
+  it("has its surplus refused for a second, which empties its own queue", async () => {
+    const client = await open();
+    const expired = client.request({ ":path": "/validate" }).on("error", () => undefined);
+    send(client, 255 + 500);
+    await eventually(() => started.length === 256);
+    expect(refused).toEqual([]);
+
+    expired.close(constants.NGHTTP2_CANCEL);
+    await eventually(() => refused.length > 0);
+    for (const { stream } of started.slice(1, 200)) stream.respond({}, { endStream: true });
+    await eventually(() => started.length + refused.length === 756);
+    expect(refused.length).toBeGreaterThan(400);
+
+    clock.advance(1000);
+    const before = started.length;
+    send(client, 100);
+    await eventually(() => started.length === before + 100);
   });
 });
 
