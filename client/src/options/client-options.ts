@@ -59,9 +59,10 @@ export interface SessionClientOptions {
    * and the key is never logged. By default, no key is sent.
    *
    * To change the key without a restart, pass a synchronous function, which the SDK calls for each
-   * request. If the function throws or returns no usable key, the request is sent without one. If
-   * the authority rejects a request that had no key, the message of the `caller-unknown` error says
-   * so.
+   * call and each stream. Cache misses use a new key within 45 s, or as soon as the authority stops
+   * accepting the old one. If the function throws or returns no usable key, the request is sent
+   * without one. If the authority rejects a request that had no key, the message of the
+   * `caller-unknown` error says so.
    */
   readonly serviceKey?: ServiceKey;
   /** The tenant that this client serves, 1 to 128 bytes. Pass either this or `tenantIds`. */

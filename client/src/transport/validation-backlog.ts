@@ -1,8 +1,9 @@
 import type { Span } from "@opentelemetry/api";
 
-import type { SessionAuthorityError } from "../base/errors.js";
+import { SessionAuthorityError } from "../base/errors.js";
 import { PARTITION_COUNT } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
+import { asKnown } from "./retry.js";
 import type { OutgoingValidation } from "./transport.js";
 
 /**
@@ -10,6 +11,14 @@ import type { OutgoingValidation } from "./transport.js";
  * newest requests are sent first.
  */
 const STANDING_FRACTION = 0.1;
+
+/** Shared, because a stack trace for each expired request would be costly under overload. */
+const EXPIRED = new SessionAuthorityError({
+  reason: "timeout",
+  applied: "no",
+  message:
+    "Cannot validate the token: the deadline passed while the request was queued in the client",
+});
 
 /** A validation that is queued, waiting for a retry or outstanding on a stream. */
 export interface PendingItem {
@@ -24,6 +33,11 @@ export interface PendingItem {
   failures: number;
   /** True if a failed attempt may have taken effect (P-87). */
   isUnknown: boolean;
+}
+
+/** Returns the error for an item whose deadline passed while it waited to be sent. */
+export function expiredInQueue({ isUnknown }: PendingItem): SessionAuthorityError {
+  return asKnown(EXPIRED, isUnknown);
 }
 
 /**

@@ -13,8 +13,8 @@ import { activeSpans } from "../tracing/spans.js";
 import { asKnown, withRetries } from "./retry.js";
 import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
 import type { CallParts } from "./unary-call.js";
-import { ValidationBacklog, type PendingItem } from "./validation-backlog.js";
-import { expiredInQueue, ValidationStream, type StreamEnd } from "./validation-stream.js";
+import { expiredInQueue, ValidationBacklog, type PendingItem } from "./validation-backlog.js";
+import { ValidationStream, type StreamEnd } from "./validation-stream.js";
 
 const ATTEMPTS_MAX = 3;
 const BACKOFF_STEP_MS = 20;
@@ -31,10 +31,11 @@ const UNSUPPORTED_PAUSE_MS = 60_000;
 const REFUSED_PAUSE_MS = 2_000;
 
 /**
- * The number of items that delay the next check for expired ones by 1 ms. A check visits all items,
- * so this bounds its share of the CPU.
+ * A check for expired items visits all items. To bound its share of the CPU, the next check waits
+ * 1 ms for each so many queued items, up to a maximum in ms.
  */
-const ITEMS_PER_MS = 500;
+const ITEMS_PER_MS = 50;
+const EXPIRY_SLACK_MAX_MS = 10;
 
 /** Makes one attempt at a unary validation call. */
 type Unary = (call: ValidateCall, options: CallOptions) => Promise<ValidationReply>;
@@ -144,7 +145,8 @@ export class ValidationQueue {
     for (const item of this.#backlog.removeDue(nowMs)) item.reject(expiredInQueue(item));
     let nextMs = this.#backlog.nextDeadlineMs();
     for (const stream of this.#streams) nextMs = Math.min(nextMs, stream.expire(nowMs));
-    this.#expireBy(Math.max(nextMs, nowMs + Math.floor(this.#backlog.size / ITEMS_PER_MS)));
+    const slackMs = Math.min(Math.floor(this.#backlog.size / ITEMS_PER_MS), EXPIRY_SLACK_MAX_MS);
+    this.#expireBy(Math.max(nextMs, nowMs + slackMs));
     // The expired items may have made the stream unusable.
     this.#flushSoon();
   };

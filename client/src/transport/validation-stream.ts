@@ -16,7 +16,7 @@ import { fromItemStatus, neverConnected } from "./service-error.js";
 import { fromValidateResponse, toValidateRequest } from "./session-messages.js";
 import type { ValidateCall } from "./transport.js";
 import { toCallError, type CallParts } from "./unary-call.js";
-import type { PendingItem, ValidationBacklog } from "./validation-backlog.js";
+import { expiredInQueue, type PendingItem, type ValidationBacklog } from "./validation-backlog.js";
 
 const METHOD = "StreamValidations";
 const SPAN_NAME = `coatcheck.v1.SessionService/${METHOD}`;
@@ -306,16 +306,6 @@ export class ValidationStream {
       this.#check = this.#checkLater();
     });
   }
-}
-
-/** Creates the error for an item whose deadline passed while it waited to be sent. */
-export function expiredInQueue({ isUnknown }: PendingItem): SessionAuthorityError {
-  return new SessionAuthorityError({
-    reason: "timeout",
-    applied: isUnknown ? "unknown" : "no",
-    message:
-      "Cannot validate the token: the deadline passed while the request was queued in the client",
-  });
 }
 
 function read(

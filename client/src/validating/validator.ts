@@ -77,12 +77,14 @@ export class Validator {
   readonly #flights = new SingleFlight();
   readonly #held: RetryAfterGate;
   readonly #send: SendValidation;
+  readonly #tooManyCalls: SessionAuthorityError;
 
   constructor(parts: ValidatorParts) {
     this.#parts = parts;
     this.#clock = parts.options.clock;
     this.#held = new RetryAfterGate(this.#clock);
     this.#send = validationSender(parts.transport, parts.options);
+    this.#tooManyCalls = tooManyCalls(parts.options.inFlightMax);
   }
 
   /** The number of requests in flight to the authority. */
@@ -189,8 +191,7 @@ export class Validator {
       const refusal = this.#held.find(key);
       if (refusal !== undefined) return this.#unanswered(asked, refusal);
       const flight = this.#board(asked, key);
-      if (flight === undefined)
-        return this.#unanswered(asked, tooManyCalls(this.#parts.options.inFlightMax));
+      if (flight === undefined) return this.#unanswered(asked, this.#tooManyCalls);
       const outcome = await settled(flight.arrival, asked.signal);
       if (outcome.kind === "failed") return this.#unanswered(asked, outcome.error);
       const answer = this.#judge(asked, flight, outcome.arrival);
