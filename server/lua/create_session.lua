@@ -4,11 +4,12 @@
 -- KEYS[1]  head
 -- KEYS[2]  session
 -- ARGV[1…2]  as lib/log.lua says
--- ARGV[3]  JSON: partition, request, arguments, event; id, token, nonce, recovery;
---          tenant, client, subject (digests; no subject: anonymous), tenant_id,
---          subject_id; audit, audit_max; device, bind, ip, agent; aal, amr, auth (the ms
---          since the authentication); idle, absolute,
---          touch, grace, window, retention (ms), max, action, device_max, device_action;
+-- ARGV[3]  JSON: an array, which is quicker to decode than an object; false stands for absent.
+--          It has the values of `command` below, then `rare`, then names and values that are
+--          copied into the record. tenant, client and subject are digests (no subject: anonymous);
+--          idle, absolute, window and retention are in ms, and auth is the ms since the
+--          authentication; lib/audit.lua describes the audit values.
+--          `rare` is an object: device, device_max, device_action (absent: no limit per device);
 --          share (most sessions of the tenant in this partition, absent: any number);
 --          claim (optional); recovers (absent: none): session, precondition;
 --          imported (absent: no): ticket, keep, unused (ms);
@@ -47,7 +48,17 @@
 
 -- @include lib/base.lua
 
-local command = cjson.decode(ARGV[3])
+local sent = cjson.decode(ARGV[3])
+local command = {
+  partition = sent[1], request = sent[2], arguments = sent[3], event = sent[4], token = sent[5], nonce = sent[6],
+  tenant = sent[7], client = sent[8], subject = sent[9], tenant_id = sent[10], subject_id = sent[11],
+  idle = sent[12], absolute = sent[13], window = sent[14], retention = sent[15], auth = sent[16],
+  max = sent[17], action = sent[18], audit_max = sent[19], audit_by = sent[20], audit_owner = sent[21],
+  audit = sent[22] and { method = sent[22], caller = sent[23], origin = sent[24], max = sent[19] },
+}
+for name, value in pairs(sent[25]) do
+  command[name] = value
+end
 
 -- @include lib/trail.lua
 -- @include lib/log.lua
@@ -73,6 +84,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/request.lua
 -- @include lib/ticket.lua
 -- @include lib/survey.lua
+-- @include lib/prescreen.lua
 -- @include lib/recovery.lua
 
 -- The steps of one creation that settle what a cutoff ended. The rest is the settler's, which
@@ -82,8 +94,81 @@ local SETTLING_STEPS_MAX = 4
 require_head({})
 require_same_run()
 
-local progress = command.progress or no_progress()
 local known = recall('create')
+-- Of two logins that take over from one session only one may evict for it.
+local claim_key = command.claim and prefix .. 'r:' .. command.claim
+local claimed = claim_key and redis.call('GET', claim_key)
+local imported = command.imported
+local is_taken = redis.call('EXISTS', KEYS[2]) == 1
+command.auth = command.auth and math.max(0, now - command.auth)
+
+-- Writes the record, its audit entry, its index and queue entries, and the counts. Returns the
+-- fields that the rest needs, as load_session would read them back.
+local function write_session(created, absolute, issued)
+  local id, revision, subject = string.sub(KEYS[2], #prefix + 3), place(), command.subject
+  local s = {
+    id = id, tenant = command.tenant, subject = subject, gen = head.gen, seq = head.seq, created = created,
+    absolute = absolute, idle = command.idle, last = imported and now - imported.unused or now,
+    version = 1, updated = now, facts = ARGV[4],
+  }
+  local kept_until = absolute + math.max(command.retention, command.window)
+  if command.auth then
+    sent[#sent + 1] = 'auth'
+    sent[#sent + 1] = text(command.auth)
+  end
+  audit({
+    id = command.event, tenant = command.tenant_id, subject = command.subject_id,
+    session = id, rev = revision,
+  })
+  redis.call('HSET', KEYS[2], 'state', 'A', 'token', command.token, 'tenant', s.tenant, 'client', command.client,
+    'subject', subject, 'issued', issued or revision, 'created', text(created), 'absolute', text(absolute),
+    'last', text(s.last), 'version', version_text(1, s.facts), 'updated', text(now), 'tenant_id', command.tenant_id,
+    'family', write_family(revision, command.token), 'facts', s.facts, unpack(sent, 26))
+  redis.call('PEXPIREAT', KEYS[2], text(kept_until + (has_archive() and ARCHIVE_GRACE_MS or 0)))
+  if subject ~= '' then
+    redis.call('ZADD', index_key(subject), text(created), id)
+  end
+  redis.call('ZADD', prefix .. 'x', text(next_deadline(s)), counted_member(s))
+  tally(s.tenant, { created = 1 }, 1, subject)
+  count(s.tenant, command.absolute + command.window)
+  return s
+end
+
+-- Stores what a retry needs and returns the reply. `ended` is the ids evicted, with spaces between.
+local function finish_creation(s, ended, surplus, e)
+  local revision = place()
+  keep_time(0)
+  remember('create', { s.id, command.nonce, command.token, ended, revision })
+  if claim_key then
+    redis.call('SET', claim_key, s.id, 'PX', REQUEST_TTL_MS)
+  end
+  return { 'CREATED', s.id, command.nonce, command.token, ended, revision, pack_record(s, e), text(surplus), 'new' }
+end
+
+-- Most creations are new requests that find nothing to clear away, and evict one session at most.
+local is_plain = not (known or claimed or imported or is_taken or command.recovers or command.progress)
+  and not (command.share and live_count(command.tenant) >= command.share)
+local screened = is_plain and prescreen(command)
+if screened then
+  require_room(ROOM_FOR_SESSIONS)
+  if command.max == 0 or #screened < command.max then
+    return finish_creation(write_session(now, now + command.absolute), '', 0)
+  end
+end
+
+-- @slow-path
+
+if screened then
+  local evicted = apply_session_limit(screened, command.max, command.action)[1]
+  -- The archive needs the whole record.
+  revoke(has_archive() and load_session(evicted.key) or evicted, { reason = 'limit-exceeded', entity = 'policy' },
+    command.event .. '.1')
+  return finish_creation(write_session(now, now + command.absolute), evicted.id, 0)
+end
+
+-- @slow-path
+
+local progress = command.progress or no_progress()
 if known and known[1] == '' then
   progress.all = true
 elseif known then
@@ -96,21 +181,17 @@ elseif known then
   end
   return { 'CREATED', known[1], known[2], known[3], known[4], known[5], pack_record(s, nil), '0', 'repeated' }
 end
--- Of two logins that take over from one session only one may evict for it.
-local claim_key = command.claim and prefix .. 'r:' .. command.claim
-local claimed = claim_key and redis.call('GET', claim_key)
 if claimed then
   local s = load_sessions({ claimed })[1]
   if s and not judge(s) then
     return { 'CLAIMED', claimed }
   end
 end
-local imported = command.imported
 local imported_as = imported and read_ticket(imported.ticket)
 if imported_as then
   return { 'CLAIMED', imported_as }
 end
-if redis.call('EXISTS', KEYS[2]) == 1 then
+if is_taken then
   return { 'TAKEN' }
 end
 
@@ -241,8 +322,7 @@ if #leaving > STEP_MAX + 1 then
 end
 evict(leaving, true)
 
-command.auth = command.auth and math.max(0, now - command.auth)
-local created, absolute, issued = now, now + command.absolute, place()
+local created, absolute, issued = now, now + command.absolute, nil
 if recovered then
   revoke(recovered, { reason = 'replaced', entity = 'system' }, command.event .. '.0')
   -- A recovery proves nothing, so nothing becomes younger by it: no cutoff that would have ended the
@@ -250,69 +330,19 @@ if recovered then
   created, absolute = recovered.created, math.min(recovered.absolute, absolute)
   issued = text(recovered.gen) .. '-' .. text(recovered.seq)
   local first_gen, first_seq = first_issued(recovered)
-  command.issued_first = text(first_gen) .. '-' .. text(first_seq)
+  sent[#sent + 1] = 'issued_first'
+  sent[#sent + 1] = text(first_gen) .. '-' .. text(first_seq)
   command.auth = recovered.auth
 end
-local id, revision = string.sub(KEYS[2], #prefix + 3), place()
-local used_at = imported and now - imported.unused or now
-local kept_until = absolute + math.max(command.retention, command.window)
-local fields = {
-  'state', 'A', 'token', command.token, 'tenant', command.tenant, 'client', command.client,
-  'subject', command.subject, 'issued', issued, 'created', text(created), 'absolute', text(absolute),
-  'idle', text(command.idle), 'last', text(used_at), 'touch', text(command.touch), 'version', version_text(1, ARGV[4]),
-  'updated', text(now), 'tenant_id', command.tenant_id, 'grace', text(command.grace),
-  'retention', text(command.retention), 'family', write_family(revision, command.token),
-}
-local optional = { 'subject_id', 'auth', 'window', 'recovery', 'aal', 'amr', 'bind', 'ip', 'ip_v4', 'ip_v6', 'agent',
-  'device', 'issued_first' }
-for _, name in ipairs(optional) do
-  local value = command[name]
-  if value and (value ~= 0 or name == 'auth') and value ~= '' then
-    fields[#fields + 1] = name
-    fields[#fields + 1] = type(value) == 'number' and text(value) or value
-  end
-end
-fields[#fields + 1] = 'facts'
-fields[#fields + 1] = ARGV[4]
-audit({
-  id = command.event, tenant = command.tenant_id, subject = command.subject_id,
-  session = id, rev = revision,
-})
-redis.call('HSET', KEYS[2], unpack(fields))
-redis.call('PEXPIREAT', KEYS[2], text(kept_until + (has_archive() and ARCHIVE_GRACE_MS or 0)))
-
--- The fields that the rest needs, as load_session would read them back.
-local s = recovered and load_session(KEYS[2]) or {
-  id = id, tenant = command.tenant, subject = command.subject, gen = head.gen, seq = head.seq, created = created,
-  absolute = absolute, idle = command.idle, last = used_at, version = 1, updated = now, facts = ARGV[4],
-}
 -- The new id before the dead ones leave: an index that is never empty keeps its cutoff.
-if command.subject ~= '' then
-  redis.call('ZADD', index_key(command.subject), text(created), s.id)
-end
-redis.call('ZADD', prefix .. 'x', text(next_deadline(s)), counted_member(s))
-count(s.tenant)
-tally(s.tenant, { created = 1 }, 1, s.subject)
+local s = write_session(created, absolute, issued)
 clear_away()
 if recovered then
+  s = load_sessions({ s.id })[1]
   hand_over(recovered, s)
 end
-keep_time(0)
-local longest = tonumber(redis.call('HGET', head_key, 'amax') or 0)
-if command.absolute + command.window > longest then
-  redis.call('HSET', head_key, 'amax', text(command.absolute + command.window))
-end
-
-local result = { s.id, command.nonce, command.token, table.concat(progress.ended, ' '), revision }
-remember('create', result)
 if imported then
   write_ticket(imported.ticket, s.id, imported.keep)
 end
-if claim_key then
-  redis.call('SET', claim_key, s.id, 'PX', REQUEST_TTL_MS)
-end
 -- A recovered one is as old as the one before it, so a cutoff may cover it.
-result[#result + 1] = pack_record(s, recovered and judge(load_sessions({ s.id })[1]))
-result[#result + 1] = text(progress.evicted - #progress.ended)
-result[#result + 1] = 'new'
-return { 'CREATED', unpack(result) }
+return finish_creation(s, table.concat(progress.ended, ' '), progress.evicted - #progress.ended, recovered and judge(s))

@@ -2,7 +2,7 @@
 
 import { keyDigest, subjectPartition } from "#server/session/partition.js";
 import { LIMIT_ACTIONS } from "#server/session/policy.js";
-import { mintSessionId } from "#server/session/token.js";
+import { encodeCreate } from "#server/store/redis/create-session.js";
 import { loadScript } from "#server/store/redis/link/scripts.js";
 import type { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -185,14 +185,10 @@ describe("a creation whose process dies between its steps", () => {
 
   /** Runs one step of a creation that nobody goes on with. */
   async function takeStep(progress: unknown): Promise<readonly string[]> {
-    const sessionId = mintSessionId(PARTITION);
+    const command = world.createCommand({ policy: { maxSessionsPerSubject: 3 } });
+    const { sessionId } = command;
     const { keys } = harness;
-    const command = {
-      ...{ partition: PARTITION, event: "dead", progress, max: 3, action: "evict-oldest" },
-      ...{ subject: keyDigest(TENANT, SUBJECT), subject_id: SUBJECT },
-      ...{ tenant: keyDigest(TENANT), tenant_id: TENANT },
-    };
-    const args = ["10000", "", JSON.stringify(command), "facts"];
+    const args = ["10000", "", JSON.stringify(encodeCreate(command, 0, progress)), "facts"];
     const { generation, sequence } = await world.head();
     // The last three are what the replica was told before; the reply stands after as many.
     const envelope = await harness.redis.eval(

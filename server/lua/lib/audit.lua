@@ -7,10 +7,8 @@
 -- chain anew: the trail shows tampering to those who noted an earlier chain elsewhere.
 --
 -- `command.audit` is { method, caller, origin, admin, max }; without it nothing is written.
-
-local AUDIT_FIELDS = {
-  'id', 'method', 'caller', 'tenant', 'subject', 'session', 'reason', 'entity', 'admin', 'rev', 'status', 'origin',
-}
+-- `command.audit_by` and `command.audit_owner`, if present, are `share_of` that caller and
+-- `command.tenant_id`, which the authority computes more cheaply.
 
 -- The chain of an owner's newest entry; empty where it has none.
 local function newest_chain(key, owner)
@@ -19,27 +17,51 @@ local function newest_chain(key, owner)
   return entry and string.sub(entry, 1, CHAIN_LENGTH) or ''
 end
 
+-- The state after the script's latest append, so that the next one to the same trail need not read
+-- it back: the three fields of the head by position, then the entry's chain and its owner's length.
+local previous
+
 -- A place is never before the newest, not even where the partition's time was set back.
-local function append_audit(trail, max, entry)
+-- `origin` has the method, caller, admin and origin of the entry, unless the entry itself has them.
+local function append_audit(trail, max, entry, origin)
   if max == 0 then
     return
   end
-  local key, by, owner = trail_key(trail), share_of(entry.caller or '', entry.tenant or '')
-  local v = redis.call('HMGET', head_key, 'newest:' .. trail, 'exported:' .. trail, 'displaced:' .. trail)
-  local displaced = tonumber(v[3] or 0) + make_room(trail, v[2], max)
-  local place = text(math.max(now * PLACES_PER_MS, tonumber(v[1] or 0) + 1))
-  local fields = {}
-  for _, name in ipairs(AUDIT_FIELDS) do
-    if entry[name] and entry[name] ~= '' then
-      fields[name] = entry[name]
+  local key, by, owner = trail_key(trail), command.audit_by, command.audit_owner
+  if not (origin and owner and entry.tenant == command.tenant_id) then
+    origin = origin or entry
+    by, owner = share_of(origin.caller or '', entry.tenant or '')
+  end
+  local newest_field, displaced_field = 'newest:' .. trail, 'displaced:' .. trail
+  local v = previous and previous.trail == trail and previous
+    or redis.call('HMGET', head_key, newest_field, 'exported:' .. trail, displaced_field)
+  local dropped, dropped_by, dropped_owner = make_room(trail, v[2], max, by, owner)
+  local displaced = (v[3] or 0) + dropped
+  local place = text(math.max(now * PLACES_PER_MS, (v[1] or 0) + 1))
+  local fields = {
+    id = entry.id, method = origin.method, caller = origin.caller, tenant = entry.tenant, subject = entry.subject,
+    session = entry.session, reason = entry.reason, entity = entry.entity, admin = origin.admin, rev = entry.rev,
+    status = entry.status, origin = origin.origin,
+  }
+  for name, value in pairs(fields) do
+    if not value or value == '' then
+      fields[name] = nil
     end
   end
   local content = cjson.encode(fields)
-  local chain = redis.sha1hex(newest_chain(key, owner) .. place .. content)
+  -- make_room takes two entries at most, so an owner that had more still has its newest.
+  local chain_before = v.owner == owner and v.length > 2 and v.chain or newest_chain(key, owner)
+  local chain = redis.sha1hex(chain_before .. place .. content)
   redis.call('ZADD', key, place, chain .. content)
-  redis.call('RPUSH', key .. ':o:' .. owner, place)
-  count_share(key, by, owner, '1')
-  redis.call('HSET', head_key, 'newest:' .. trail, place, 'displaced:' .. trail, text(displaced), 'now', text(now))
+  local length = redis.call('RPUSH', key .. ':o:' .. owner, place)
+  if owner ~= dropped_owner then
+    redis.call('ZADD', key .. ':c:' .. by, 'INCR', '1', owner)
+  end
+  if by ~= dropped_by then
+    redis.call('ZADD', key .. ':c', 'INCR', '1', by)
+  end
+  redis.call('HSET', head_key, newest_field, place, displaced_field, text(displaced), 'now', text(now))
+  previous = { place, v[2], displaced, trail = trail, owner = owner, length = length, chain = chain }
   head.now = now
 end
 
@@ -48,9 +70,7 @@ end
 local function audit(entry)
   local origin = command.audit
   if origin then
-    entry.method, entry.caller, entry.admin = origin.method, origin.caller, origin.admin
-    entry.origin = origin.origin
-    append_audit('audit', origin.max, entry)
+    append_audit('audit', origin.max, entry, origin)
   end
 end
 

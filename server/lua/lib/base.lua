@@ -15,7 +15,7 @@ local head_key = KEYS[1]
 local prefix = string.sub(head_key, 1, -5)
 
 local last = #ARGV
-local floor, known_gen, known_seq = tonumber(ARGV[last - 2]), tonumber(ARGV[last - 1]), tonumber(ARGV[last])
+local floor, known_gen, known_seq = ARGV[last - 2] + 0, ARGV[last - 1] + 0, ARGV[last] + 0
 ARGV[last - 2], ARGV[last - 1], ARGV[last] = nil, nil, nil
 
 local head = { now = 0 }
@@ -40,17 +40,20 @@ end
 local texts
 
 -- Writes a whole number as text. `tostring` and `..` write 1.76e+15 for a generation. '%d' is
--- quicker than '%.0f', but has 32 bits on some machines: a large number is written in two halves.
+-- quicker than '%.0f', but has 32 bits on some machines, where it writes 11 characters at most.
 local function text(number)
-  texts = texts or {}
+  -- Nine entries allocate sixteen slots, which is cheaper than growing the table step by step.
+  texts = texts or { [0] = '0', [1] = '1', [2] = '2', [3] = '3', [4] = '4', [5] = '5', [6] = '6', [7] = '7', [8] = '8' }
   local written = texts[number]
   if written then
     return written
   elseif number % 1 ~= 0 or number < 0 or number > 2 ^ 52 then
     return string.format('%.0f', number)
   end
-  local low = number % 1e9
-  written = low == number and string.format('%d', low) or string.format('%d%09d', (number - low) / 1e9, low)
+  written = string.format('%d', number)
+  if number >= 2 ^ 31 and #written <= 11 then
+    written = string.format('%.0f', number)
+  end
   texts[number] = written
   return written
 end
@@ -91,11 +94,11 @@ local function load_head(fields)
   local time = redis.call('TIME')
   clock = time[1] * 1000 + math.floor(time[2] / 1000)
   head = {
-    gen = tonumber(values[1]),
-    seq = tonumber(values[2]),
+    gen = values[1] and values[1] + 0 or nil,
+    seq = values[2] and values[2] + 0 or nil,
     rid = values[4],
     lmax = values[5] or '0',
-    now = tonumber(values[3] or 0),
+    now = (values[3] or 0) + 0,
   }
   now = math.max(clock, head.now, floor)
   for index = 1, #fields do

@@ -12,11 +12,17 @@ local function counted_member(s)
   return deadlines_member(s) .. ':' .. s.tenant
 end
 
-local function count(tenant)
-  redis.call('HINCRBY', prefix .. 'c', tenant, '1')
+-- Counts a new session, and raises the head's maxima of the number of sessions and of their lifetime.
+local function count(tenant, lifetime)
+  local own = redis.call('HINCRBY', prefix .. 'c', tenant, '1')
   local live = redis.call('HINCRBY', head_key, 'live', '1')
-  if live > tonumber(redis.call('HGET', head_key, 'peak') or 0) then
+  live_counts = { [''] = live, [tenant] = own }
+  local v = redis.call('HMGET', head_key, 'peak', 'amax')
+  if live > (v[1] or 0) + 0 then
     redis.call('HSET', head_key, 'peak', text(live))
+  end
+  if lifetime > (v[2] or 0) + 0 then
+    redis.call('HSET', head_key, 'amax', text(lifetime))
   end
 end
 
@@ -56,8 +62,9 @@ local function unqueue(member, tenant, s)
   if cutoff and find_end_under(s, field, cutoff) and redis.call('HINCRBY', prefix .. 'd', tenant, -1) <= 0 then
     redis.call('HDEL', prefix .. 'd', tenant)
   end
-  redis.call('HINCRBY', head_key, 'live', -1)
-  if redis.call('HINCRBY', prefix .. 'c', tenant, -1) <= 0 then
+  live_counts = nil
+  redis.call('HINCRBY', head_key, 'live', '-1')
+  if redis.call('HINCRBY', prefix .. 'c', tenant, '-1') <= 0 then
     redis.call('HDEL', prefix .. 'c', tenant)
   end
 end
@@ -75,7 +82,8 @@ local function unindex(id, subject)
 end
 
 -- Writes an end that has its event already. The reaper comes after the retention.
-local function settle(s, e)
+-- `retention` is that field of the record, if the caller has read it.
+local function settle(s, e, retention)
   local is_first = s.state == 'A'
   s.state = 'R'
   redis.call('HSET', s.key, 'state', 'R', 'end_reason', e.reason, 'end_at', text(e.at),
@@ -85,7 +93,7 @@ local function settle(s, e)
   end
   unindex(s.id, s.subject)
   unqueue(counted_member(s), s.tenant, s)
-  local retention = tonumber(redis.call('HGET', s.key, 'retention'))
+  retention = retention or redis.call('HGET', s.key, 'retention')
   redis.call('ZADD', prefix .. 'x', text(e.at + retention), deadlines_member(s))
   if is_first then
     conclude(s, e)

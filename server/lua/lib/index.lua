@@ -3,7 +3,7 @@
 -- does not. Behind them, at RECOVERED_FROM + its creation, is each that was recovered, see
 -- lib/recovery.lua. They move forward alone, so that no walk that goes on after a place misses one.
 
-local WAITING_FROM = 1e15
+local WAITING_FROM, BEFORE_WAITING = 1e15, '(1000000000000000'
 local RECOVERED_FROM = 2e15
 
 local function session_key(id)
@@ -40,12 +40,12 @@ end
 
 -- Counts the ids that are not known to wait.
 local function count_walkable(index)
-  return redis.call('ZCOUNT', index, '-inf', '(' .. text(WAITING_FROM))
+  return redis.call('ZCOUNT', index, '-inf', BEFORE_WAITING)
 end
 
 -- Reads at most `limit` ids that are not known to wait, oldest first.
 local function oldest_walkable(index, limit)
-  return redis.call('ZRANGEBYSCORE', index, '-inf', '(' .. text(WAITING_FROM), 'LIMIT', 0, limit)
+  return redis.call('ZRANGEBYSCORE', index, '-inf', BEFORE_WAITING, 'LIMIT', '0', text(limit))
 end
 
 local function let_wait(s)

@@ -65,7 +65,9 @@ end
 -- changes sessions calls it before it reads or writes the head for anything else.
 local function require_same_run()
   refuse_moving_slot()
-  if head.rid ~= replication_id() then
+  -- Searching for the known id is quicker than parsing the current one.
+  local info = redis.call('INFO', 'replication')
+  if not (head.rid and string.find(info, 'master_replid:' .. head.rid .. '\r', 1, true)) then
     refuse_history()
   end
 end

@@ -9,10 +9,9 @@ local ROOM_FOR_SESSIONS = 0.85
 -- 20 µs, so it is for what adds to the data, never for a validation.
 local function has_room(share)
   local info = redis.call('INFO', 'memory')
-  local max = tonumber(info_field(info, 'maxmemory:'))
-  local used = tonumber(info_field(info, 'used_memory:'))
-    - tonumber(info_field(info, 'mem_not_counted_for_evict:') or 0)
-  return max == 0 or used <= max * share
+  local max = info_field(info, 'maxmemory:')
+  return max == '0'
+    or info_field(info, 'used_memory:') - (info_field(info, 'mem_not_counted_for_evict:') or 0) <= max * share
 end
 
 -- Refuses where there is less room, as Redis does where there is none.

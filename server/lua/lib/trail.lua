@@ -31,21 +31,24 @@ local function fields_of(entry)
   return cjson.decode(string.sub(entry, CHAIN_LENGTH + 1))
 end
 
-local function count_share(key, by, owner, change)
-  if tonumber(redis.call('ZADD', key .. ':c:' .. by, 'INCR', change, owner)) <= 0 then
-    redis.call('ZREM', key .. ':c:' .. by, owner)
-  end
-  if tonumber(redis.call('ZADD', key .. ':c', 'INCR', change, by)) <= 0 then
-    redis.call('ZREM', key .. ':c', by)
+local function lower_share(key, member)
+  if redis.call('ZADD', key, 'INCR', '-1', member) + 0 <= 0 then
+    redis.call('ZREM', key, member)
   end
 end
 
 -- Takes the oldest entry of an owner away. `exported` is the place up to which the trail was
--- written out, if somebody does that.
-local function drop_oldest(trail, exported, by, owner)
+-- written out, if somebody does that. The counts of `next_by` and `next_owner` are not lowered,
+-- because their new entry replaces this one.
+local function drop_oldest(trail, exported, by, owner, next_by, next_owner)
   local key = trail_key(trail)
   local place = redis.call('LPOP', key .. ':o:' .. owner)
-  count_share(key, by, owner, -1)
+  if owner ~= next_owner then
+    lower_share(key .. ':c:' .. by, owner)
+  end
+  if by ~= next_by then
+    lower_share(key .. ':c', by)
+  end
   if place then
     redis.call('ZREMRANGEBYSCORE', key, place, place)
     if exported and tonumber(place) > tonumber(exported) then
@@ -55,19 +58,22 @@ local function drop_oldest(trail, exported, by, owner)
 end
 
 -- Makes room for one entry. It takes two away at most, so that a lowered limit is reached by and by.
--- Returns how many.
-local function make_room(trail, exported, max)
+-- Returns how many, then the caller and owner of the last one. If either is that of the new entry,
+-- it still counts the entry that went, and must not count the new one.
+local function make_room(trail, exported, max, next_by, next_owner)
   local key = trail_key(trail)
   local surplus = math.min(2, redis.call('ZCARD', key) + 1 - max)
-  for _ = 1, surplus do
-    local by = redis.call('ZRANGE', key .. ':c', 0, 0, 'REV')[1]
+  local by, owner
+  for left = surplus, 1, -1 do
+    by, owner = redis.call('ZRANGE', key .. ':c', '0', '0', 'REV')[1], nil
     if by then
-      local owner = redis.call('ZRANGE', key .. ':c:' .. by, 0, 0, 'REV')[1]
-      drop_oldest(trail, exported, by, owner or '')
+      owner = redis.call('ZRANGE', key .. ':c:' .. by, '0', '0', 'REV')[1] or ''
+      -- The next turn chooses by the counts, so only the last one may leave them as they are.
+      drop_oldest(trail, exported, by, owner, left == 1 and next_by, left == 1 and next_owner)
     else
       -- Somebody else wrote here: an entry that nobody owns.
       redis.call('ZREM', key, redis.call('ZRANGE', key, 0, 0)[1])
     end
   end
-  return math.max(0, surplus)
+  return math.max(0, surplus), by, owner
 end

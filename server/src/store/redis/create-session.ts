@@ -1,16 +1,11 @@
 import { keyDigest, partitionOf, partitionShare } from "../../session/partition.js";
 import type { BindingMode, SessionPolicy } from "../../session/policy.js";
+import { callerDigest, ownerOf } from "../audit-owner.js";
 import type { CreateCommand, CreateResult, CreateStep } from "../commands/create-session.js";
 import { REQUEST_ID_REUSED } from "../commands/request.js";
 import { createInSteps } from "../create-in-steps.js";
 import { StoreUnavailableError } from "../store-error.js";
-import {
-  encodeChecked,
-  encodePrecondition,
-  encodeRequest,
-  mutateSession,
-  unexpected,
-} from "./link/mutation.js";
+import { encodePrecondition, mutateSession, unexpected } from "./link/mutation.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./reply/decode-session.js";
 import { decodeRevision, type ReplyList } from "./reply/reply.js";
@@ -21,14 +16,11 @@ export async function createSession(
   command: CreateCommand,
   isAwaited?: () => boolean,
 ): Promise<CreateResult> {
-  const encoded = Object.assign(encodeCreate(command), link.auditArgument(command.audit), {
-    audit_max: link.auditLength,
-  });
   return await createInSteps<unknown>(async (progress) => {
     const reply = await mutateSession(link, command.sessionId, {
       script: "create_session",
       attempt: "create a session",
-      command: progress === undefined ? encoded : { ...encoded, progress },
+      command: encodeCreate(command, link.auditLength, progress),
       facts: command.facts,
     });
     return decodeStep(reply, command);
@@ -89,14 +81,53 @@ function toCreated(reply: ReplyList): CreateResult {
   };
 }
 
-function encodeCreate(command: CreateCommand): object {
-  const { tenantId, subject, clientId, policy, device, tenantSessionsMax, recovers } = command;
-  const encoded = {
+/** Encodes one step of a creation as the array that `create_session.lua` reads by position. */
+export function encodeCreate(
+  command: CreateCommand,
+  auditLength: number,
+  progress: unknown,
+): unknown[] {
+  const { tenantId, subject, policy, request, audit } = command;
+  return [
+    partitionOf(command.sessionId),
+    request?.key ?? false,
+    request?.argumentsDigest ?? false,
+    command.eventId,
+    command.tokenDigest,
+    command.nonce,
+    keyDigest(tenantId),
+    keyDigest(tenantId, command.clientId),
+    subject === "" ? "" : keyDigest(tenantId, subject),
+    tenantId,
+    subject,
+    policy.idleTimeoutMs,
+    policy.absoluteTimeoutMs,
+    policy.recoveryWindowMs,
+    policy.retentionMs,
+    command.checked.authenticationAgeMs ?? false,
+    policy.maxSessionsPerSubject,
+    policy.limitAction,
+    auditLength,
+    audit ? callerDigest(audit.caller) : false,
+    audit ? ownerOf({ caller: audit.caller, tenantId }) : false,
+    audit?.method ?? false,
+    audit?.caller ?? false,
+    audit?.origin ?? false,
+    encodeRare(command, progress),
+    ...encodeFields(command),
+  ];
+}
+
+/** Encodes the values that most creations do not have. */
+function encodeRare(command: CreateCommand, progress: unknown): object {
+  const { tenantId, subject, policy, tenantSessionsMax, imported, recovers } = command;
+  return {
+    progress,
     claim: command.claim,
-    imported: command.imported && {
-      ticket: command.imported.ticket,
-      keep: command.imported.keepMs,
-      unused: command.imported.unusedMs,
+    imported: imported && {
+      ticket: imported.ticket,
+      keep: imported.keepMs,
+      unused: imported.unusedMs,
     },
     recovers: recovers && {
       session: recovers.sessionId,
@@ -106,34 +137,37 @@ function encodeCreate(command: CreateCommand): object {
         recoveryDigest: recovers.recoveryDigest,
       }),
     },
-    event: command.eventId,
-    token: command.tokenDigest,
-    nonce: command.nonce,
-    recovery: command.recoveryDigest,
-    tenant: keyDigest(tenantId),
-    client: keyDigest(tenantId, clientId),
-    subject: subject === "" ? "" : keyDigest(tenantId, subject),
-    tenant_id: tenantId,
-    subject_id: subject,
     share: tenantSessionsMax === undefined ? undefined : partitionShare(tenantSessionsMax),
-    idle: policy.idleTimeoutMs,
-    absolute: policy.absoluteTimeoutMs,
-    touch: policy.touchIntervalMs,
-    grace: policy.rotationGraceMs,
-    window: policy.recoveryWindowMs,
-    retention: policy.retentionMs,
-    max: policy.maxSessionsPerSubject,
-    action: policy.limitAction,
-    device_max: policy.maxSessionsPerDevice,
-    device_action: policy.deviceLimitAction,
+    ...(policy.maxSessionsPerDevice > 0 && {
+      device: command.device.id,
+      device_max: policy.maxSessionsPerDevice,
+      device_action: policy.deviceLimitAction,
+    }),
   };
-  // Use Object.assign, because V8 adds the properties after a spread through a slow path.
-  return Object.assign(
-    encoded,
-    encodeRequest(command.request),
-    encodeChecked(command.checked),
-    encodeBinding(policy, device),
-  );
+}
+
+/**
+ * Lists the names and values of the record's fields that the script only copies. They are strings,
+ * because formatting numbers in Lua is slow. An optional field is omitted if it is empty or 0.
+ */
+function encodeFields(command: CreateCommand): string[] {
+  const { policy, checked } = command;
+  const fields = [
+    ...["idle", String(policy.idleTimeoutMs), "touch", String(policy.touchIntervalMs)],
+    ...["grace", String(policy.rotationGraceMs), "retention", String(policy.retentionMs)],
+  ];
+  const optional = {
+    subject_id: command.subject,
+    window: policy.recoveryWindowMs,
+    recovery: command.recoveryDigest,
+    aal: checked.aal,
+    amr: JSON.stringify(checked.amr),
+    ...encodeBinding(policy, command.device),
+  };
+  for (const [name, value] of Object.entries(optional)) {
+    if (value !== undefined && value !== 0 && value !== "") fields.push(name, String(value));
+  }
+  return fields;
 }
 
 const MODE_LETTERS: Readonly<Record<BindingMode, string>> = { off: "o", warn: "w", enforce: "e" };

@@ -1,5 +1,4 @@
-import { createHash } from "node:crypto";
-
+import { callerDigest, ownerOf } from "../../audit-owner.js";
 import type { AuditEntry } from "../../audit-trail.js";
 
 /** The fields that identify the owner of an audit entry. */
@@ -24,22 +23,13 @@ export class AuditShares {
 
   /** Updates the counts for an entry that was added (1) or removed (-1). */
   count(entry: Owned, change: 1 | -1): void {
-    const caller = digest(entry.caller);
+    const caller = callerDigest(entry.caller);
     const owners = this.#owners.get(caller) ?? new Map<string, number>();
     this.#owners.set(caller, owners);
     add(owners, ownerOf(entry), change);
     add(this.#callers, caller, change);
     if (owners.size === 0) this.#owners.delete(caller);
   }
-}
-
-/** Returns the key of an entry's owner, which is a digest of its caller and its tenant. */
-export function ownerOf({ caller, tenantId }: Owned): string {
-  return digest(`${Buffer.byteLength(caller)}:${caller}${tenantId}`);
-}
-
-function digest(text: string): string {
-  return createHash("sha1").update(text).digest("hex").slice(0, 16);
 }
 
 function add(counts: Map<string, number>, name: string, change: number): void {

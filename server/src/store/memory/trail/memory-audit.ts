@@ -1,3 +1,4 @@
+import { ownerOf } from "../../audit-owner.js";
 import {
   AUDIT_SCAN_MAX,
   AUDIT_READ_MAX,
@@ -16,7 +17,7 @@ import {
 import type { AuditOrigin } from "../../commands/audit-origin.js";
 import type { AuditSize } from "../../store-measure.js";
 import { AuditExport } from "./audit-export.js";
-import { AuditShares, ownerOf } from "./audit-shares.js";
+import { AuditShares } from "./audit-shares.js";
 
 /** An audit entry that has no offset yet. Omitted fields get empty values. */
 export type NewAuditEntry = Partial<Omit<AuditEntry, "place">> & AuditOrigin;

@@ -16,7 +16,10 @@ interface Mutation {
   readonly partition: number;
   /** The script's keys, apart from the partition's head key, which always comes first. */
   readonly keys: readonly string[];
-  /** The script's `command` argument. It is sent as JSON, which omits undefined properties. */
+  /**
+   * The script's `command` argument. It is sent as JSON, which omits undefined properties. The
+   * partition is added, unless it is an array.
+   */
   readonly command: object;
   readonly facts?: Buffer | undefined;
 }
@@ -30,7 +33,7 @@ export async function mutate(link: RedisLink, mutation: Mutation): Promise<Reply
     keys: [link.keys.head(partition), ...keys],
     args: [
       ...link.logArguments,
-      JSON.stringify({ partition, ...command }),
+      JSON.stringify(Array.isArray(command) ? command : { partition, ...command }),
       ...(facts === undefined ? [] : [facts]),
     ],
   });

@@ -11,6 +11,9 @@ const LUA_DIR = new URL("../../../../lua/", import.meta.url);
 /** The include line of the Lua library that parses the common arguments and wraps every reply. */
 const BASE = "-- @include lib/base.lua";
 
+/** The line after a script's early return for its common case. */
+const SLOW_PATH = "-- @slow-path\n";
+
 const INCLUDE = /^-- @include (lib\/[a-z_]+\.lua)$/gm;
 
 /** Matches a top-level Lua function, which is recognized by its fully indented body. */
@@ -86,8 +89,29 @@ export function loadScript(name: ScriptName): string {
 function readScript(name: ScriptName): string {
   const source = readFileSync(new URL(`${name}.lua`, LUA_DIR), "utf8");
   if (!source.includes(BASE)) return source;
-  const wrapped = source.replace(BASE, `${BASE}\nlocal function script()`);
-  return dropUnusedFunctions(spliceLibraries(`${wrapped}end\nreturn told(script())\n`));
+  const [header = "", body = ""] = source.split(BASE).map(spliceLibraries);
+  const script = `local function script()${deferFunctions(body)}end`;
+  return dropUnusedFunctions(
+    `${header}${spliceLibraries(BASE)}\n${script}\nreturn told(script())\n`,
+  );
+}
+
+/**
+ * Moves each function past every `@slow-path` line before its first use, so that a run that returns
+ * earlier does not create it.
+ */
+function deferFunctions(body: string): string {
+  let available = "";
+  return body
+    .split(SLOW_PATH)
+    .map((part) => {
+      const all = available + part;
+      const used = dropUnusedFunctions(all);
+      const functions = all.split(FUNCTION).filter((_piece, index) => index % 2 === 1);
+      available = functions.filter((source) => !used.includes(source)).join("");
+      return used;
+    })
+    .join("");
 }
 
 /**
