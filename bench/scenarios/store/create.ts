@@ -1,0 +1,127 @@
+import { randomBytes, randomUUID } from "node:crypto";
+
+import { call } from "#server/cli/operator/connection.js";
+import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
+import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
+
+import { RELEASE } from "../../core/release.js";
+import { interleave } from "../../core/rounds.js";
+import type { Bench, Figure, Scenario } from "../../core/scenario.js";
+import { SESSION_FACTS, TENANT } from "../../core/seed.js";
+import { ratio } from "../../core/statistics.js";
+import { type Stage, startStage } from "../../load/stage.js";
+
+/** The logins of each subject, in order. The default policy allows three sessions. */
+const LOGINS = ["first login", "second login", "third login", "evicting login"] as const;
+const CONCURRENCY = 32;
+const NO_RATE_LIMITS = { creates_per_caller_max: 0, creates_per_tenant_max: 0 };
+
+/** To fill an audit trail quickly, it has the least length and all subjects share one partition. */
+const TRAILS = {
+  "growing trail": { length: 20_000, partitions: PARTITION_COUNT, seeded: 0 },
+  "full trail": { length: 1_000, partitions: 1, seeded: 1_000 },
+};
+type Trail = keyof typeof TRAILS;
+
+const ROWS = Object.keys(TRAILS).flatMap((trail) =>
+  [...LOGINS, "all logins"].map((login) => `${login}, ${trail}`),
+);
+
+export const scenario: Scenario = {
+  title: "Redis CPU per create",
+  question: `How much CPU time does Redis spend on a new session, compared with release ${RELEASE}?`,
+  tables: [
+    {
+      heading: "Login and audit trail",
+      rows: Object.fromEntries(ROWS.map((row) => [row, row])),
+      columns: { Now: "*: now", [`At ${RELEASE}`]: "*: release", Ratio: "*: ratio" },
+    },
+  ],
+  async run(bench) {
+    const figures = [
+      ...(await compare(bench, "growing trail")),
+      ...(await compare(bench, "full trail")),
+    ];
+    return {
+      figures,
+      notes: [
+        `Each build has its own Redis, without persistence. In each round, new subjects log in four times through gRPC, with ${CONCURRENCY} calls in flight, request ids, the default policy, the audit trail and statistics. The fourth login evicts the oldest session. The time is the user and system time of the whole Redis process, from \`INFO cpu\`.`,
+      ],
+    };
+  },
+};
+
+async function compare(bench: Bench, trail: Trail): Promise<Figure[]> {
+  const { length, partitions, seeded } = TRAILS[trail];
+  const limits = { ...NO_RATE_LIMITS, audit_events: length };
+  const now = await startStage(bench, { limits });
+  const release = await startStage(bench, { limits, build: "release", name: "release" });
+  for (const stage of [now, release]) await logIn(stage, subjectsIn(partitions, seeded), 0);
+
+  async function round(stage: Stage): Promise<number[]> {
+    const subjects = subjectsIn(partitions, bench.quick ? 50 : 200);
+    const times: number[] = [];
+    for (const login of LOGINS) {
+      times.push(await logIn(stage, subjects, login === "evicting login" ? 1 : 0));
+    }
+    return [...times, times.reduce((sum, us) => sum + us) / times.length];
+  }
+  const rounds = await interleave(bench, 15, {
+    now: async () => await round(now),
+    release: async () => await round(release),
+  });
+  await Promise.all([now.child.kill("SIGTERM"), release.child.kill("SIGTERM")]);
+
+  return [...LOGINS, "all logins"].flatMap((login, index) => {
+    function time(side: keyof typeof rounds): Figure {
+      const samples = rounds[side].map((times) => times[index] ?? NaN);
+      return { name: `${login}, ${trail}: ${side}`, unit: "µs", better: "lower", samples };
+    }
+    const times = [time("now"), time("release")] as const;
+    const figures = [...times, ratio(`${login}, ${trail}: ratio`, times)];
+    if (login !== "all logins") return figures;
+    const name = `Redis CPU per create with a ${trail}, relative to ${RELEASE}`;
+    return [ratio(name, times, { atMost: 0.7 }), ...figures];
+  });
+}
+
+function subjectsIn(partitions: number, count: number): string[] {
+  const subjects: string[] = [];
+  while (subjects.length < count) {
+    const subject = randomUUID();
+    if (subjectPartition(TENANT, subject) < partitions) subjects.push(subject);
+  }
+  return subjects;
+}
+
+/** Creates a session for each subject, and returns Redis's CPU time per session in µs. */
+async function logIn(stage: Stage, subjects: string[], evictions: number): Promise<number> {
+  const { connection } = stage;
+  const create = connection.sessions.createSession.bind(connection.sessions);
+  const waiting = subjects.values();
+  async function work(): Promise<void> {
+    for (const subject of waiting) {
+      const request = CreateSessionRequest.create({
+        ...SESSION_FACTS,
+        attributes: new Map(Object.entries(SESSION_FACTS.attributes)),
+        tenantId: TENANT,
+        subject,
+        requestId: randomUUID(),
+        retrySecret: randomBytes(32),
+      });
+      const { evicted }: CreateSessionResponse = await call(connection, create, request);
+      if (evicted.length !== evictions) {
+        throw new Error(`The run is invalid: a login evicted ${evicted.length} sessions`);
+      }
+    }
+  }
+  const beforeUs = await redisCpuUs(stage);
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  return ((await redisCpuUs(stage)) - beforeUs) / subjects.length;
+}
+
+/** Redis reports its CPU time in µs, whereas `/proc` has steps of 10 ms. */
+async function redisCpuUs({ redis }: Stage): Promise<number> {
+  const times = (await redis.admin.info("cpu")).matchAll(/^used_cpu_(?:sys|user):([\d.]+)/gm);
+  return [...times].reduce((sum, [, seconds]) => sum + Number(seconds) * 1e6, 0);
+}
