@@ -83,15 +83,18 @@ async function createSessions(): Promise<readonly CreatedSession[]> {
 /** Makes calls about sessions while the replies are garbled. Each has an answer, or an error of the contract. */
 async function askOn(created: readonly CreatedSession[]): Promise<void> {
   proxy.isGarbling = true;
+  // The rounds do not wait for these, because one whose result is lost takes its whole deadline.
+  const validations = [];
   for (let round = 0; round < ROUNDS; round += 1) {
     const token = created[round % created.length]?.token;
     const { sessionId = "" } = created[(round * 7) % created.length]?.session ?? {};
+    validations.push(service.validate(token));
     await Promise.all([
-      service.validate(token),
       service.get(sessionId).then(() => "got", refusal),
       service.update(sessionId, { set: { round: String(round) } }).then(() => "set", refusal),
     ]);
   }
+  await Promise.all(validations);
   proxy.isGarbling = false;
   expect(proxy.garbled).toBeGreaterThan(ROUNDS);
 }

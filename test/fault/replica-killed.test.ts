@@ -33,16 +33,10 @@ afterEach(async () => {
 
 describe("two replicas behind one target", () => {
   it("share the calls; kill -9 of one under load fails no validate and resets nothing", async () => {
-    const created = await Promise.all(
-      Array.from(
-        { length: SESSIONS },
-        async (_none, index) => await issuer.create({ subject: `user-${String(index)}` }),
-      ),
-    );
-    const tokens = created.map(({ token }) => token.reveal());
+    const tokens = await createTokens();
     const answered = { valid: 0, other: [] as string[] };
     let stopping = false;
-    // No cache, so that each validate is a call to one of the two.
+    // No cache, so that each validation goes to one of the two. The stream moves as it is replaced.
     const load = Array.from({ length: 16 }, async (_none, worker) => {
       for (let turn = worker; !stopping; turn += 1) {
         const answer = await service.validate(tokens[turn % SESSIONS]);
@@ -59,7 +53,8 @@ describe("two replicas behind one target", () => {
       return Math.min(...shares) > 300;
     });
     const resetsBefore = service.status().counters.resets;
-    await replicas[0]?.child.kill("SIGKILL");
+    const victim = await serving(tokens[0] ?? "");
+    await victim.child.kill("SIGKILL");
     const afterKill = answered.valid;
     await eventually(() => answered.valid > afterKill + 1_000);
     await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
@@ -71,22 +66,32 @@ describe("two replicas behind one target", () => {
   });
 
   it("leave out the one that was frozen (SIGSTOP), and take it back when it goes on", async () => {
-    const { token } = await issuer.create({ subject: "ada" });
-    const [frozen] = replicas;
-    frozen?.child.pause();
-    // Half of the calls wait in vain, until the frozen one's connections are given up.
+    const tokens = await createTokens();
+    const [token = ""] = tokens;
+    const frozen = await serving(token);
+    frozen.child.pause();
+    // Calls time out until the frozen one's connections are given up.
     // It never shakes hands on a new one, so keepalive's 30 s are not what ends this.
-    await eventually(async () => await answersRun(service, token.reveal(), 50));
+    await eventually(async () => await answersRun(service, token, 50));
     await eventually(() => service.status().state === "fresh");
-    frozen?.child.resume();
+    frozen.child.resume();
 
     await eventually(async () => {
-      const before = await validCount(frozen?.address ?? "");
-      await answersRun(service, token.reveal(), 20);
-      return (await validCount(frozen?.address ?? "")) > before;
+      const before = await validCount(frozen.address);
+      // Enough validations to replace the stream every few rounds.
+      await Promise.all(tokens.map(async (each) => await answersRun(service, each, 50)));
+      return (await validCount(frozen.address)) > before;
     });
   });
 });
+
+async function createTokens(): Promise<string[]> {
+  const subjects = Array.from({ length: SESSIONS }, (_none, index) => `user-${String(index)}`);
+  const created = await Promise.all(
+    subjects.map(async (subject) => await issuer.create({ subject })),
+  );
+  return created.map(({ token }) => token.reveal());
+}
 
 /** True if so many validations in a row are answered. */
 async function answersRun(client: SessionClient, token: string, count: number): Promise<boolean> {
@@ -94,6 +99,18 @@ async function answersRun(client: SessionClient, token: string, count: number): 
     if ((await client.validate(token)).kind !== "valid") return false;
   }
   return true;
+}
+
+/** Returns the instance that the service's validation stream goes to. */
+async function serving(token: string): Promise<Replica> {
+  const before = await Promise.all(replicas.map(async ({ address }) => await validCount(address)));
+  await answersRun(service, token, 10);
+  const [first = 0, second = 0] = await Promise.all(
+    replicas.map(async ({ address }, at) => (await validCount(address)) - (before[at] ?? 0)),
+  );
+  const replica = replicas[first > second ? 0 : 1];
+  if (replica === undefined) throw new Error("Two instances must be running");
+  return replica;
 }
 
 async function validCount(address: string): Promise<number> {

@@ -1,6 +1,5 @@
 // The spans of an SDK and of an authority in one process. `redis/otlp.redis.test.ts` has the export.
 
-import { startCallSpan } from "#client/tracing/spans.js";
 import { createGrpcServer } from "#server/authority/grpc-server.js";
 import { buildParts } from "#server/authority/parts.js";
 import { bind } from "#server/transport/bind.js";
@@ -54,25 +53,9 @@ describe("the traces of a client", () => {
       "close",
     ]);
   });
-
-  it("lead from each sampled request to a call that they share", () => {
-    using traces = traceService();
-    const tracer = traces.tracerProvider.getTracer("");
-    const [first, second] = [tracer.startSpan("first"), tracer.startSpan("second")];
-
-    startCallSpan(tracer, "shared", [trace.wrapSpanContext(UNSAMPLED), first, second])?.end(
-      "UNAVAILABLE",
-    );
-    second.end();
-
-    const [shared, linked] = traces.spans();
-    expect(shared?.parentSpanContext).toEqual(first.spanContext());
-    expect(shared?.attributes["error.type"]).toBe("UNAVAILABLE");
-    expect(linked?.links).toMatchObject([{ context: shared?.spanContext() }]);
-  });
 });
 
-describe("the span of a batch", () => {
+describe("the span of a streamed validation", () => {
   async function start() {
     const authority = await startTestAuthority({ maxStalenessMs: 30_000 });
     const traces = traceService();
@@ -87,7 +70,7 @@ describe("the span of a batch", () => {
     return { traces, ask: () => service.validate(tokenIn(0, next++)) };
   }
 
-  it("names the miss of each sampled caller, and of no other", async () => {
+  it("is a child of its own miss, for each sampled caller and no other", async () => {
     const { traces, ask } = await start();
 
     await Promise.all([
@@ -96,13 +79,19 @@ describe("the span of a batch", () => {
       ...["first", "second", "third"].map((name) => traces.request(name, ask)),
     ]);
 
-    const [batch] = traces.spans();
+    const items = traces
+      .spans()
+      .filter(({ name }) => name === "coatcheck.v1.SessionService/StreamValidations");
     const misses = traces.spans().filter(({ name }) => name === "coatcheck.validate");
-    expect(batch?.name).toBe("coatcheck.v1.SessionService/BatchValidateSessions");
     expect(misses).toHaveLength(3);
-    expect([batch?.parentSpanContext, ...(batch?.links ?? []).map((link) => link.context)]).toEqual(
-      misses.map((miss) => miss.spanContext()),
+    expect(new Set(items.map((item) => item.parentSpanContext?.spanId))).toEqual(
+      new Set(misses.map((miss) => miss.spanContext().spanId)),
     );
+    expect(items.map(({ attributes }) => attributes["rpc.status_code"])).toEqual([
+      "OK",
+      "OK",
+      "OK",
+    ]);
   });
 
   it("begins no trace for callers whose spans belong to none", async () => {

@@ -1,12 +1,17 @@
+import type { EventEmitter } from "node:events";
+
 import { RevocationServiceService, SessionServiceService } from "@coatcheck/proto";
 import {
   Client,
   credentials,
+  type ClientReadableStream,
+  type handleBidiStreamingCall,
   type handleServerStreamingCall,
   type handleUnaryCall,
   type MethodDefinition,
   Server,
   ServerCredentials,
+  type ServerWritableStream,
   type ServiceDefinition,
   type UntypedHandleCall,
   type UntypedServiceImplementation,
@@ -78,7 +83,8 @@ export class GarblingProxy {
     this.#client.close();
   }
 
-  #handlerOf({ path, responseStream }: Method): UntypedHandleCall {
+  #handlerOf({ path, requestStream, responseStream }: Method): UntypedHandleCall {
+    if (requestStream) return this.#bothWays(path);
     return responseStream ? this.#streamFrom(path) : this.#callOf(path);
   }
 
@@ -93,15 +99,31 @@ export class GarblingProxy {
   #streamFrom(path: string): handleServerStreamingCall<Buffer, Buffer> {
     return (call) => {
       const stream = this.#client.makeServerStreamRequest(path, same, same, call.request);
-      stream.on("data", (message: Buffer) => call.write(this.#garble(path, message)));
-      stream.on("error", (error) => call.emit("error", error));
-      stream.on("end", () => {
-        call.end();
-      });
-      call.on("cancelled", () => {
-        stream.cancel();
-      });
+      this.#relay(path, stream, call);
     };
+  }
+
+  #bothWays(path: string): handleBidiStreamingCall<Buffer, Buffer> {
+    return (call) => {
+      const stream = this.#client.makeBidiStreamRequest(path, same, same);
+      call.pipe(stream);
+      this.#relay(path, stream, call);
+    };
+  }
+
+  #relay(
+    path: string,
+    stream: ClientReadableStream<Buffer>,
+    call: Pick<ServerWritableStream<Buffer, Buffer>, "write" | "end"> & EventEmitter,
+  ): void {
+    stream.on("data", (message: Buffer) => call.write(this.#garble(path, message)));
+    stream.on("error", (error) => call.emit("error", error));
+    stream.on("end", () => {
+      call.end();
+    });
+    call.on("cancelled", () => {
+      stream.cancel();
+    });
   }
 
   #garble(path: string, reply: Buffer): Buffer {

@@ -33,9 +33,9 @@ interface CallSpan {
   end(status: string): void;
 }
 
-/** Returns a context's active span as an array of zero or one elements. */
-export function activeSpans(within = context.active()): readonly Span[] {
-  const span = trace.getSpan(within);
+/** Returns the active span as an array of zero or one elements. */
+export function activeSpans(): readonly Span[] {
+  const span = trace.getActiveSpan();
   return span !== undefined && isSpanContextValid(span.spanContext()) ? [span] : [];
 }
 
@@ -69,26 +69,19 @@ export async function traceMiss<Answer extends TracedAnswer>(
   });
 }
 
-/**
- * Starts the span of a call made on behalf of `parents`; undefined if that list is empty. The first
- * sampled span becomes the parent, and the other sampled spans are linked to the new one.
- */
+/** Starts the span of a call as a child of the first of `parents`; undefined if there is none. */
 export function startCallSpan(
   tracer: Tracer,
   method: string,
-  parents: readonly Span[],
+  [parent]: readonly Span[],
 ): CallSpan | undefined {
-  const [parent = parents[0], ...others] = parents.filter((span) => span.isRecording());
   if (parent === undefined) return undefined;
   const attributes: Attributes = { "rpc.system.name": "grpc", "rpc.method": method };
-  const links = others.map((other) => ({ context: other.spanContext() }));
   const span = tracer.startSpan(
     method,
-    { kind: SpanKind.CLIENT, attributes, links },
+    { kind: SpanKind.CLIENT, attributes },
     trace.setSpan(ROOT_CONTEXT, parent),
   );
-  // `addLink` does not exist before version 1.9 of the OpenTelemetry API.
-  for (const other of others as Partial<Span>[]) other.addLink?.({ context: span.spanContext() });
   const { traceId, spanId, traceFlags } = span.spanContext();
   return {
     traceparent: `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, "0")}`,

@@ -1,7 +1,10 @@
+import type { Span } from "@opentelemetry/api";
+
 import type { Clock } from "../base/clock.js";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import { isShed } from "../base/retry-after.js";
 import type { ValidationReply } from "../base/session.js";
+import { activeSpans } from "../tracing/spans.js";
 import type { OutgoingValidation, Transport } from "./transport.js";
 
 /** The largest batch that a custom transport receives. */
@@ -37,15 +40,16 @@ function batchSender(transport: Transport, clock: Clock): SendValidation {
 
   function startBatch(partition: number) {
     const items: OutgoingValidation[] = [];
+    const parents: Span[] = [];
     const replies = Promise.resolve().then(async () => {
       forming.delete(partition);
       if (items.length === 1) return undefined;
       for (const { onSend } of items) onSend();
       const deadlineMs = Math.min(...items.map((item) => item.deadlineMs));
       const calls = items.map(({ call }) => call);
-      return await transport.validateBatch?.(calls, { deadlineMs });
+      return await transport.validateBatch?.(calls, { deadlineMs, parents });
     });
-    return { items, replies: replies.catch(toSessionAuthorityError) };
+    return { items, parents, replies: replies.catch(toSessionAuthorityError) };
   }
 
   return async (outgoing) => {
@@ -59,6 +63,7 @@ function batchSender(transport: Transport, clock: Clock): SendValidation {
     if (batch === undefined || batch.items.length === BATCH_ITEMS_MAX) {
       forming.set(partition, (batch = startBatch(partition)));
     }
+    batch.parents.push(...activeSpans());
     const index = batch.items.push(outgoing) - 1;
     const replies = await batch.replies;
     const reply = replies instanceof SessionAuthorityError ? replies : replies?.[index];
