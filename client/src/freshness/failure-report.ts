@@ -47,6 +47,9 @@ export const LASTING: ReadonlySet<FailureCause> = new Set<FailureCause>([
  */
 const LASTING_SYNCS_MIN = 3;
 
+/** The authority's limits on watch streams. No other name from a response is logged. */
+const WATCH_LIMITS = ["streams_per_peer_max", "watchers_max"];
+
 /** The maximum number of log lines per minute, however often the cause changes. */
 const LINES_PER_MINUTE = 5;
 
@@ -108,6 +111,15 @@ export class FailureReport {
     if (error === undefined) {
       const afterMs = Math.round(this.#clock.monotonicMs() - this.#troubledSinceMs);
       this.#logger?.info("receiving revocations from the authority again", { afterMs });
+      return;
+    }
+    if (cause === "too-many-watchers") {
+      const limit = WATCH_LIMITS.find((name) => name === error.metadata.get("limit"));
+      this.#logger?.warn(
+        "the authority refused the revocation stream; retrying. Until it opens, revocations " +
+          "arrive only with each Sync. Raise the limit in the authority's configuration",
+        { cause, ...(limit === undefined ? {} : { limit }) },
+      );
       return;
     }
     // Log the message only for connection failures, which the SDK words itself. Other messages come

@@ -214,11 +214,11 @@ const definitions = {
   },
   streamsPerPeerMax: {
     ...perCaller,
-    default: 4,
+    default: 1024,
     max: 10_000,
     unit: "Watch streams of one caller from one IP address",
     meaning:
-      "The stream fails with `TOO_MANY_WATCHERS`. Raise the limit if many SDK clients share an IP address",
+      "The stream fails with `TOO_MANY_WATCHERS`. At the default, a caller that holds half of `watchers_max` gets only 4 streams per address",
   },
   watchersMax: {
     default: 10_000,

@@ -10,6 +10,7 @@ import type { handleServerStreamingCall, handleUnaryCall, UntypedHandleCall } fr
 import type { CallEnvironment } from "../calls/call-environment.js";
 import { stream } from "../calls/stream.js";
 import { unary } from "../calls/unary.js";
+import { RefusalLog } from "./refusal-log.js";
 import type { RevocationEnvironment } from "./revocation-environment.js";
 import { syncRevocations } from "./sync-revocations.js";
 import { watchRevocations } from "./watch-revocations.js";
@@ -53,9 +54,15 @@ export function createRevocationService(
   environment: RevocationEnvironment,
   calls: CallEnvironment,
 ): RevocationHandlers {
+  const refusals = new RefusalLog(calls.clock, calls.log);
   return {
     watchRevocations: stream(calls, async (request: WatchRevocationsRequest, context) => {
-      await watchRevocations(environment, request, context);
+      try {
+        await watchRevocations(environment, request, context);
+      } catch (error) {
+        refusals.note(context.caller.name, error);
+        throw error;
+      }
     }),
     syncRevocations: unary(
       calls,

@@ -25,7 +25,7 @@ export async function watchRevocations(
       caller,
     });
     const cause = await environment.streams.hold(
-      streamKey,
+      { key: streamKey, caller: caller.name, capacity: watchers.capacity },
       async () => await watchers.serve({ ...receiver, deploymentId }, sink),
     );
     throw endOf(cause);
@@ -62,7 +62,10 @@ function endOf(cause: CloseCause): RpcError {
 
 function refusalOf(error: unknown): unknown {
   if (error instanceof TooManyWatchersError) {
-    return new RpcError("TOO_MANY_WATCHERS", error.message, { retryAfterMs: STREAM_RETRY_MS });
+    return new RpcError("TOO_MANY_WATCHERS", error.message, {
+      metadata: { limit: "watchers_max" },
+      retryAfterMs: STREAM_RETRY_MS,
+    });
   }
   if (error instanceof WatchDrainingError) {
     return new RpcError("DRAINING", error.message);

@@ -38,6 +38,9 @@ interface WatcherCounters {
 // They are used as jitter, so that streams that opened together do not reconnect together.
 const GOLDEN_RATIO = 0.618_033_988_75;
 
+/** The minimum time between two reports of a lost store to all watchers, in ms. */
+const STORE_LOST_INTERVAL_MS = 1000;
+
 /** Tracks an authority instance's watchers, to limit their number and drain them at shutdown. */
 export class WatcherRegistry {
   readonly counters: WatcherCounters = {
@@ -49,6 +52,7 @@ export class WatcherRegistry {
   readonly #watchers = new Map<Watcher, { readonly number: number; readonly openedAtMs: number }>();
   readonly #streaming = new Map<string, number>();
   #isDraining = false;
+  #storeLostAtMs = -Infinity;
   #onEmpty: (() => void)[] = [];
 
   constructor(environment: WatcherEnvironment) {
@@ -60,6 +64,22 @@ export class WatcherRegistry {
   /** The number of watchers now. */
   get size(): number {
     return this.#watchers.size;
+  }
+
+  /** The maximum number of watchers. */
+  get capacity(): number {
+    return this.#environment.options.watchersMax;
+  }
+
+  /**
+   * Notifies all watchers that this instance has lost the store (P-118). Their streams stay open,
+   * so that they resume at once if no other instance has the store either.
+   */
+  reportStoreLost(): void {
+    const nowMs = this.#environment.clock.monotonicMs();
+    if (nowMs - this.#storeLostAtMs < STORE_LOST_INTERVAL_MS) return;
+    this.#storeLostAtMs = nowMs;
+    for (const watcher of this.#watchers.keys()) watcher.reportStoreLost();
   }
 
   /** Throws if a new stream may not open. */
@@ -74,7 +94,7 @@ export class WatcherRegistry {
       this.counters.refused += 1;
       throw new TooManyWatchersError(
         "Too many watch streams on this authority instance: watchers_max allows " +
-          `${watchersMax}; retry on another instance`,
+          `${watchersMax}; retry on another instance, or raise the limit`,
       );
     }
   }

@@ -63,6 +63,7 @@ export class Watcher {
   readonly #state: StreamState;
   readonly #alarm: Alarm;
   #resume: (() => void) | undefined;
+  #mustReportStoreLost = false;
 
   /** `start.ageShare`, from 0 to 1, is jitter that shortens the maximum age by up to 10 %. */
   constructor(
@@ -145,6 +146,12 @@ export class Watcher {
     }
   }
 
+  /** Sends a Progress message without ranges, which prompts the client to probe this instance. */
+  reportStoreLost(): void {
+    this.#mustReportStoreLost = true;
+    this.#wake();
+  }
+
   /** Ends the stream. Only the first cause counts. */
   close(cause: CloseCause): void {
     if (closeStream(this.#state, cause)) {
@@ -189,6 +196,10 @@ export class Watcher {
     // before every message, and therefore at least once per Progress interval.
     if (this.#sink.isRetiring) {
       this.goaway(options.reconnectWithinMs);
+    }
+    if (this.#mustReportStoreLost && this.#state.phase.kind === "ready") {
+      this.#mustReportStoreLost = false;
+      return { kind: "say", message: { kind: "progress", ranges: [] }, changes: [] };
     }
     const step = nextMessage(this.#state, hub.tails, this.#nowMs());
     changeCursors(this.#state, step.changes, this.#nowMs());

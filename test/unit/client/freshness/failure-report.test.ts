@@ -55,7 +55,7 @@ describe("the SDK's report of Sync and stream failures", () => {
     expect(lines).toEqual([
       `${FAILING} store-unavailable`,
       `${FAILING} overloaded`,
-      `${FAILING} too-many-watchers`,
+      expect.stringMatching(/^the authority refused the revocation stream.* too-many-watchers$/),
     ]);
   });
 

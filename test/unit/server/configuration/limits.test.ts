@@ -32,7 +32,7 @@ describe("the limits", () => {
       receiveBytesMax: 256 * 1024,
       streamsPerConnectionMax: 256,
       queueDelayTargetMs: 50,
-      streamsPerPeerMax: 4,
+      streamsPerPeerMax: 1024,
     });
   });
 

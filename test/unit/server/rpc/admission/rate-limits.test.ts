@@ -1,4 +1,5 @@
 import { type Caller, LOCAL_CALLER } from "#server/callers/caller.js";
+import { LIMITS } from "#server/configuration/limits.js";
 import { callerKey, streamKey } from "#server/rpc/admission/caller-key.js";
 import { HeldStreams } from "#server/rpc/admission/held-streams.js";
 import { RateLimits, type RateLimitSettings } from "#server/rpc/admission/rate-limits.js";
@@ -194,22 +195,52 @@ describe("the rate limiter identifies a caller", () => {
 });
 
 describe("open watch streams", () => {
+  function from(address: string, caller = "shop") {
+    return { key: `${caller} ${address}`, caller, capacity: 40 };
+  }
+
+  /** Tries to open 100 streams that never end, and returns how many were accepted. */
+  function accepted(streams: HeldStreams, stream: ReturnType<typeof from>): number {
+    const before = streams.refused;
+    for (let count = 0; count < 100; count += 1) {
+      streams.hold(stream, () => new Promise(() => undefined)).catch(() => undefined);
+    }
+    return 100 - (streams.refused - before);
+  }
+
+  it("of one caller take half of the capacity by default, and then four per address", () => {
+    const streams = new HeldStreams(LIMITS.streamsPerPeerMax.default);
+
+    expect(accepted(streams, from("a"))).toBe(20);
+    expect(accepted(streams, from("b"))).toBe(4);
+    expect(accepted(streams, from("a", "billing"))).toBe(20);
+  });
+
+  it("follow a configured limit, whatever share of the capacity that is", () => {
+    expect(accepted(new HeldStreams(36), from("a"))).toBe(36);
+    expect(accepted(new HeldStreams(0), from("a"))).toBe(100);
+  });
+
   it("are rejected at the limit for their key until one of them ends", async () => {
     const streams = new HeldStreams(2);
     const ends: (() => void)[] = [];
     async function serve(): Promise<void> {
       await new Promise<void>((resolve) => ends.push(resolve));
     }
-    const held = [streams.hold("a", serve), streams.hold("a", serve), streams.hold("b", serve)];
+    const held = [
+      streams.hold(from("a"), serve),
+      streams.hold(from("a"), serve),
+      streams.hold(from("b"), serve),
+    ];
 
-    await expect(streams.hold("a", serve)).rejects.toMatchObject({
+    await expect(streams.hold(from("a"), serve)).rejects.toMatchObject({
       reason: "TOO_MANY_WATCHERS",
       message: expect.stringContaining("streams_per_peer_max allows 2; close one") as string,
       details: { metadata: { limit: "streams_per_peer_max", bound: "2" } },
     });
     ends[0]?.();
     await held[0];
-    const again = streams.hold("a", serve);
+    const again = streams.hold(from("a"), serve);
 
     for (const end of ends) end();
     await Promise.all([...held, again]);
@@ -218,9 +249,9 @@ describe("open watch streams", () => {
   it("release their slot if they fail", async () => {
     const streams = new HeldStreams(1);
     for (let stream = 0; stream < 3; stream += 1) {
-      await expect(streams.hold("a", () => Promise.reject(new Error("it failed")))).rejects.toThrow(
-        "it failed",
-      );
+      await expect(
+        streams.hold(from("a"), () => Promise.reject(new Error("it failed"))),
+      ).rejects.toThrow("it failed");
     }
   });
 });
