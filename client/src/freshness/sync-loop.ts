@@ -137,6 +137,10 @@ export class SyncLoop {
       return;
     }
     this.#context.failures.failed("sync", error);
+    // A Sync that timed out has paced the loop already. Backing off on top of that would only delay
+    // the lease when a frozen authority resumes.
+    const elapsedMs = this.#context.clock.monotonicMs() - request.sentAt.monotonicMs;
+    if (elapsedMs >= 0.9 * this.#deadlineMs()) this.#backoff.reset();
     // Cap the backoff at the normal Sync interval, since retrying at that rate adds no load.
     const pauseMs = Math.min(this.#backoff.nextMs(), this.#intervalMs());
     this.#schedule(Math.max(pauseMs, retryAfterMsOf(error)));

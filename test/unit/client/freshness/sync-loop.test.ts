@@ -70,6 +70,20 @@ describe("the Sync loop", () => {
     }
   });
 
+  it("does not back off after timeouts, so that a frozen authority finds a Sync waiting", async () => {
+    await using bench = await createBench();
+    const { transport, clock } = bench;
+    transport.syncAt = undefined;
+    await clock.advanceAsync(1_000);
+    for (let timeouts = 0; timeouts < 8; timeouts += 1) {
+      const before = transport.syncs.length;
+      await clock.advanceAsync(L_MS / 4);
+      transport.lastSync.reply.reject(failed("timeout"));
+      await clock.advanceAsync(50);
+      expect(transport.syncs.length).toBe(before + 1);
+    }
+  });
+
   it("keeps the cache fresh without a stream (F-06)", async () => {
     await using bench = await createBench();
     await bench.warm();
