@@ -44,8 +44,13 @@ const RECONNECT_BACKOFF_MAX_MS = 500;
 export const RECEIVE_BYTES_MAX = 8 * 1024 * 1024;
 
 const ROUND_ROBIN = JSON.stringify({ loadBalancingConfig: [{ round_robin: {} }] });
+const PICK_FIRST = JSON.stringify({ loadBalancingConfig: [{ pick_first: {} }] });
 
-const COMMON: ChannelOptions = {
+/**
+ * The options of a channel that shares its connections with other clients in this process.
+ * Round-robin sends a retry to the next authority instance.
+ */
+export const SHARED_CHANNEL: ChannelOptions = {
   // Ignore `http_proxy`. Otherwise calls that carry tokens would go through the outbound proxy,
   // even those to this machine.
   "grpc.enable_http_proxy": 0,
@@ -64,16 +69,30 @@ const COMMON: ChannelOptions = {
 };
 
 /**
- * The channel options for unary calls. Round-robin sends a retry to the next authority instance.
+ * The options of a channel with its own connections, so that a flood of calls on another channel
+ * does not delay it.
  */
-export const CALL_CHANNEL: ChannelOptions = COMMON;
+export const OWN_CHANNEL: ChannelOptions = {
+  ...SHARED_CHANNEL,
+  "grpc.use_local_subchannel_pool": 1,
+};
+
+/** The options of a channel with one connection of its own. */
+export const SINGLE_CHANNEL: ChannelOptions = { ...OWN_CHANNEL, "grpc.service_config": PICK_FIRST };
 
 /**
- * The channel options for the watch stream and for Syncs. Each has its own connections, so that a
- * flood of validations or a burst of events delays neither. After a failed Sync, the next one goes
- * to another authority instance.
+ * Returns the options of a channel that dials one of a target's addresses directly. It presents and
+ * verifies the same name as a channel to `target`, which must be normalized as by `getTarget`.
  */
-export const FRESHNESS_CHANNEL: ChannelOptions = { ...COMMON, "grpc.use_local_subchannel_pool": 1 };
+export function directChannel(target: string): ChannelOptions {
+  const [authority = ""] = target.replace(/^[^:]+:(?:\/\/[^/]*\/)?/, "").split(",");
+  const [, bracketed, plain] = /^(?:\[(.+)\]|([^:]+))(?::\d+)?$/.exec(authority) ?? [];
+  return {
+    ...SINGLE_CHANNEL,
+    "grpc.default_authority": authority,
+    "grpc.ssl_target_name_override": (bracketed ?? plain ?? authority).replace(/\.$/, ""),
+  };
+}
 
 /** Builds the credentials of a channel. */
 export function toChannelCredentials(given: ClientCredentials): ChannelCredentials {
@@ -119,10 +138,7 @@ const EXPLAIN_MISSING_KEY: Listener = {
  * Adds the service key to every call of a channel. It is sent as metadata because grpc-js refuses
  * call credentials on a plaintext connection, such as one to a local proxy that handles TLS.
  */
-export function withServiceKey(
-  options: ChannelOptions,
-  key: ServiceKey | undefined,
-): ClientOptions {
+export function withServiceKey(options: ClientOptions, key: ServiceKey | undefined): ClientOptions {
   if (key === undefined) return options;
   return {
     ...options,

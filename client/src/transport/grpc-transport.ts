@@ -1,32 +1,18 @@
 import {
   GetSessionRequest,
   ListSessionsRequest,
-  RevocationServiceClient,
   type RevokeImportedSessionResponse,
   selectAttributes,
-  SessionServiceClient,
+  type SessionServiceClient,
   type ExchangeSessionResponse,
   type GetSessionResponse,
   type TouchSessionsResponse,
 } from "@coatcheck/proto";
-import type { Tracer } from "@opentelemetry/api";
 
-import type { Clock } from "../base/clock.js";
-import type { Randomness } from "../base/random.js";
 import type { Session } from "../base/session.js";
-import {
-  CALL_CHANNEL,
-  FRESHNESS_CHANNEL,
-  toChannelCredentials,
-  type ClientCredentials,
-  type ServiceKey,
-  withServiceKey,
-} from "./channel-options.js";
-import { OpenCalls } from "./open-calls.js";
 import { changeOwned, type Naming, NOTHING_FOUND, sessionNotFound } from "./owned-session.js";
-import { RedialingChannel } from "./redialing-channel.js";
-import { RetryBudget } from "./retry.js";
-import { connectionLost, DEAD_PATH, openWatch, sendSync } from "./revocation-calls.js";
+import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.js";
+import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
 import {
   fromRevokeResponse,
   fromRevokeSubjectResponse,
@@ -52,90 +38,40 @@ import { validateCalls } from "./validate-calls.js";
 import { fromOutcome } from "./wire-enums.js";
 import { fromHistory, fromSession } from "./wire-session.js";
 
-/** The address of the authority, and the clock and randomness of the transport. */
-interface GrpcTransportOptions {
-  /** Any gRPC name: `dns:///authority.internal:7443`, `ipv4:10.0.0.1:7443,10.0.0.2:7443`. */
-  readonly target: string;
-  /** The gRPC name that the stream goes to. */
-  readonly watchTarget: string;
-  readonly credentials: ClientCredentials;
-  readonly serviceKey: ServiceKey | undefined;
-  readonly clock: Clock;
-  readonly randomness: Randomness;
-  readonly tracer?: Tracer | undefined;
-}
-
 /** Builds the transport. It connects when the first call is made. */
-export function createGrpcTransport(options: GrpcTransportOptions): Transport {
-  const { clock, randomness, target, watchTarget } = options;
-  const channelCredentials = toChannelCredentials(options.credentials);
-  const calls = withServiceKey(CALL_CHANNEL, options.serviceKey);
-  const freshness = withServiceKey(FRESHNESS_CHANNEL, options.serviceKey);
-  const open = new OpenCalls();
-  const retries = { clock, randomness, budget: new RetryBudget() };
-  let callChannel = calls;
-  const sessions = new RedialingChannel({
-    clock,
-    open: () => {
-      const client = new SessionServiceClient(target, channelCredentials, callChannel);
-      // The first channel shares connections with other clients in this process. A replacement
-      // needs its own, because the shared ones may be dead.
-      callChannel = freshness;
-      return client;
+export function createGrpcTransport(options: RouteOptions): Transport {
+  let stream: OpenWatch | undefined;
+  let syncInFlight = new AbortController();
+  const routes = openRoutes(options, {
+    onSyncsLost: () => {
+      syncInFlight.abort();
     },
+    onWatchMoved: () => stream?.retire(),
   });
-  const streams = new RedialingChannel({
-    clock,
-    open: () => new RevocationServiceClient(watchTarget, channelCredentials, freshness),
-  });
-  let endStream: (() => void) | undefined;
-  let syncOnItsWay = new AbortController();
-  const syncs = new RedialingChannel({
-    clock,
-    open: () => new RevocationServiceClient(target, channelCredentials, freshness),
-    // Syncs are sent about once per second, so they are the first to notice that a peer is back.
-    onAnswered: (peer, sentAtMs) => {
-      sessions.answeredElsewhere(peer, sentAtMs);
-    },
-    onReplaced: (sinceMs) => {
-      // Abort the Sync on the dead connection, since its response will never arrive.
-      syncOnItsWay.abort();
-      sessions.redialUnlessHeardSince(sinceMs);
-      // A stream to the same target is probably dead too, and reopening it costs only one call.
-      if (watchTarget !== target) return;
-      streams.replace();
-      endStream?.();
-    },
-  });
-  const parts = { channel: sessions, open, retries, tracer: options.tracer };
+  const { calls, watch } = routes;
 
   return {
-    ...validateCalls(parts),
-    ...sessionCalls(parts),
-    ...mutations(parts),
-    ...migrationCalls(parts),
-    ...ownedMutations(parts),
-    sync: async (call, callOptions) => {
-      const { signal } = (syncOnItsWay = new AbortController());
-      try {
-        const onSyncs = { channel: syncs, open, retries };
-        return await sendSync(onSyncs, call, { ...callOptions, signal });
-      } catch (thrown) {
-        throw signal.aborted ? connectionLost("SyncRevocations", DEAD_PATH) : thrown;
-      }
+    ...validateCalls(calls),
+    ...sessionCalls(calls),
+    ...mutations(calls),
+    ...revocations(routes),
+    sync: async (call, { deadlineMs }) => {
+      const reply = await sendSync(routes.syncs, call, {
+        deadlineMs,
+        nextSignal: () => (syncInFlight = new AbortController()).signal,
+      });
+      routes.noteSynced();
+      return reply;
     },
     watch: (call, listener) => {
-      const stream = openWatch(streams.client, call, listener);
-      endStream = stream.end;
+      const { ejector } = watch.retries;
+      stream = openWatch({ client: watch.client(), ejector }, call, listener);
       return stream;
     },
     connect: () => {
-      sessions.connect();
+      calls.channel.connect();
     },
-    close: () => {
-      for (const channel of [sessions, syncs, streams]) channel.close();
-      open.endAll();
-    },
+    close: routes.close,
   };
 }
 
@@ -211,7 +147,7 @@ function toGetRequest({ sessionId, tenantId, subject, keys, prefix }: GetCall): 
 
 function mutations(
   parts: CallParts<SessionServiceClient>,
-): Pick<Transport, "create" | "rotate" | "recover" | "revokeSubject" | "revokeTenant"> {
+): Pick<Transport, "create" | "rotate" | "recover" | "update" | "exchange"> {
   return {
     create: async (call, options) =>
       await callWithRetries(parts, options, {
@@ -240,32 +176,6 @@ function mutations(
             client.recoverSession(toRecoverRequest(call), ...rest),
         read: fromRecoverResponse,
       }),
-    revokeSubject: async (call, options) =>
-      await callWithRetries(parts, options, {
-        method: "RevokeSubjectSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.revokeSubjectSessions(toRevokeSubjectRequest(call), ...rest),
-        read: fromRevokeSubjectResponse,
-      }),
-    revokeTenant: async (call, options) =>
-      await callWithRetries(parts, options, {
-        method: "RevokeTenantSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.revokeTenantSessions(toRevokeTenantRequest(call), ...rest),
-        read: fromRevokeTenantResponse,
-      }),
-  };
-}
-
-/** Builds the mutations that can name a session by its public id and so need an owner check. */
-function ownedMutations(
-  parts: CallParts<SessionServiceClient>,
-): Pick<Transport, "update" | "revoke"> {
-  return {
     update: async (call, options) =>
       await changeOwned(parts.retries.clock, options, {
         session: call,
@@ -283,6 +193,24 @@ function ownedMutations(
             read: fromUpdateResponse,
           }),
       }),
+    exchange: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "ExchangeSession",
+        send:
+          (client) =>
+          (...rest) =>
+            client.exchangeSession(call, ...rest),
+        read: ({ sessionId, rotation }: ExchangeSessionResponse) =>
+          sessionId === "" ? undefined : rotation && { ...fromRotateResponse(rotation), sessionId },
+      }),
+  };
+}
+
+function revocations({
+  calls,
+  revocations: parts,
+}: Routes): Pick<Transport, "revoke" | "revokeSubject" | "revokeTenant" | "revokeImported"> {
+  return {
     revoke: async (call, options) => {
       async function change(naming: Naming, left: CallOptions): Promise<RevokeReply> {
         return await callWithRetries(parts, left, {
@@ -299,27 +227,27 @@ function ownedMutations(
       return await changeOwned(parts.retries.clock, options, {
         session,
         change,
-        read: async (left) => await getSession(parts, session, left),
+        read: async (left) => await getSession(calls, session, left),
         notFound: () => NOTHING_FOUND,
       });
     },
-  };
-}
-
-/** Builds the transport methods that name a session by its id in the store it was imported from. */
-function migrationCalls(
-  parts: CallParts<SessionServiceClient>,
-): Pick<Transport, "exchange" | "revokeImported"> {
-  return {
-    exchange: async (call, options) =>
+    revokeSubject: async (call, options) =>
       await callWithRetries(parts, options, {
-        method: "ExchangeSession",
+        method: "RevokeSubjectSessions",
         send:
           (client) =>
           (...rest) =>
-            client.exchangeSession(call, ...rest),
-        read: ({ sessionId, rotation }: ExchangeSessionResponse) =>
-          sessionId === "" ? undefined : rotation && { ...fromRotateResponse(rotation), sessionId },
+            client.revokeSubjectSessions(toRevokeSubjectRequest(call), ...rest),
+        read: fromRevokeSubjectResponse,
+      }),
+    revokeTenant: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "RevokeTenantSessions",
+        send:
+          (client) =>
+          (...rest) =>
+            client.revokeTenantSessions(toRevokeTenantRequest(call), ...rest),
+        read: fromRevokeTenantResponse,
       }),
     revokeImported: async (call, options) =>
       await callWithRetries(parts, options, {

@@ -40,7 +40,7 @@ const PATIENCE_MAX_MS = 8_000;
 const SILENT_ABOUT_PEER: ReadonlySet<Code> = new Set([Code.UNAVAILABLE, Code.CANCELLED]);
 
 /** The methods of a grpc-js client that the channel uses. */
-interface Dialled {
+export interface Dialled {
   close(): void;
   getChannel(): Pick<ChannelInterface, "getConnectivityState" | "watchConnectivityState">;
 }
@@ -148,6 +148,14 @@ export class RedialingChannel<Client extends Dialled> {
   /** Replaces the channel immediately. Calls on the old one are left to complete or fail. */
   replace(): void {
     if (!this.#isClosed) this.#take(this.#options.open());
+  }
+
+  /** Replaces the channel with `client` if that is connected. Returns true if it did. */
+  adopt(client: Client): boolean {
+    if (this.#isClosed) return false;
+    if (client.getChannel().getConnectivityState(false) !== connectivityState.READY) return false;
+    this.#take(client);
+    return true;
   }
 
   /** Closes the channel permanently. */

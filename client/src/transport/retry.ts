@@ -7,6 +7,8 @@ const ATTEMPTS_MAX = 3;
 const TOKENS_MAX = 10;
 const TOKENS_PER_SUCCESS = 0.1;
 const BACKOFF_STEP_MS = 20;
+/** The longest time that a failed call waits for its channel to reach a healthy instance, in ms. */
+const MOVE_WAIT_MAX_MS = 2_000;
 
 /**
  * Limits a client's retries with gRPC's retry throttling (gRFC A6).
@@ -30,11 +32,18 @@ export class RetryBudget {
   }
 }
 
-/** The clock, randomness and budget that every retry uses. */
+/** The part of a channel's `Ejector` that calls use. */
+export interface Ejection {
+  readonly hasJustMoved: boolean;
+  suspect(): Promise<void> | undefined;
+}
+
+/** The dependencies of the retries on one channel. */
 export interface RetryContext {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly budget: RetryBudget;
+  readonly ejector: Ejection;
 }
 
 /**
@@ -43,6 +52,9 @@ export interface RetryContext {
  * Only UNAVAILABLE is retried: any other failure is final, or the call may still be running.
  * `round_robin` sends each attempt to the next authority instance. A retry delay that the authority
  * requests is honoured; if it does not fit in the deadline, the error is thrown with that delay.
+ *
+ * Two kinds of retry bypass the budget, because they add no work to a struggling instance: after
+ * the channel has left an instance that lost the store, and after a refused HTTP/2 stream.
  */
 export async function withRetries<T>(
   context: RetryContext,
@@ -61,17 +73,48 @@ export async function withRetries<T>(
       if (!(error instanceof SessionAuthorityError)) throw error;
       isUnknown ||= error.applied === "unknown";
       if (!error.retryable) throw asKnown(error, isUnknown);
+      const hasMoved = await awaitMove(context, error, endsAtMs);
       const backoffMs = Math.max(
         randomness.fraction() * BACKOFF_STEP_MS * attempts,
-        retryAfterMsOf(error),
+        hasMoved ? 0 : retryAfterMsOf(error),
       );
       const isInTime = clock.monotonicMs() + backoffMs < endsAtMs;
-      if (!budget.spend() || attempts >= ATTEMPTS_MAX || !isInTime) {
+      const isAllowed = hasMoved || error.reason === "overloaded" || budget.spend();
+      if (!isAllowed || attempts >= ATTEMPTS_MAX || !isInTime) {
         throw asKnown(error, isUnknown);
       }
       await delay(clock, backoffMs);
     }
   }
+}
+
+/** True if the authority instance could not use the store for this call. */
+export function isStoreFailure({ reason }: SessionAuthorityError): boolean {
+  return reason === "store-unavailable" || reason === "store-outcome-unknown";
+}
+
+/**
+ * Reports a store failure to the ejector, and waits for its search for up to half of the remaining
+ * time. Returns true if the channel now leads to a healthy instance.
+ */
+export async function awaitMove(
+  { clock, ejector }: RetryContext,
+  error: SessionAuthorityError,
+  endsAtMs: number,
+): Promise<boolean> {
+  if (!isStoreFailure(error)) return false;
+  const search = ejector.suspect();
+  if (search !== undefined) {
+    const waitMs = Math.min(MOVE_WAIT_MAX_MS, (endsAtMs - clock.monotonicMs()) / 2);
+    await new Promise<void>((resolve) => {
+      const timer = clock.setTimer(Math.max(0, waitMs), resolve, "keeps-alive");
+      void search.then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
+  }
+  return ejector.hasJustMoved;
 }
 
 /**

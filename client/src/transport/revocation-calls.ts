@@ -10,50 +10,90 @@ import {
   toSyncRequest,
   toWatchRequest,
 } from "./revocation-messages.js";
-import type { CallOptions, SyncCall, WatchCall, WatchListener, WatchStream } from "./transport.js";
+import { awaitMove, type Ejection, isStoreFailure } from "./retry.js";
+import type { SyncCall, WatchCall, WatchListener, WatchStream } from "./transport.js";
 import { callOnce, type CallParts, toCallError } from "./unary-call.js";
 
 /** The message for a call that was ended because its connection stopped responding. */
-export const DEAD_PATH = "the connection to the authority stopped responding and was replaced";
+const DEAD_PATH = "the connection to the authority stopped responding and was replaced";
 
-/** Sends one Sync without retries. */
-export async function sendSync(
-  parts: CallParts<RevocationServiceClient>,
-  call: SyncCall,
-  options: CallOptions,
-): Promise<SyncReply> {
-  return await callOnce(parts, options, {
-    method: "SyncRevocations",
-    send:
-      (client) =>
-      (...rest) =>
-        client.syncRevocations(toSyncRequest(call), ...rest),
-    read: fromSyncResponse,
-  });
+interface SyncOptions {
+  readonly deadlineMs: number;
+  /** Returns the signal of one attempt, which is aborted if its connection is given up as dead. */
+  readonly nextSignal: () => AbortSignal;
 }
 
 /**
- * Opens a watch stream. Calling `end` on the result terminates it as if the connection had been
- * lost.
+ * Sends one Sync. If its channel is replaced meanwhile, the Sync is repeated once on the new one,
+ * within the same deadline. The lease still counts from the first attempt, which is safe.
  */
+export async function sendSync(
+  parts: CallParts<RevocationServiceClient>,
+  call: SyncCall,
+  { deadlineMs, nextSignal }: SyncOptions,
+): Promise<SyncReply> {
+  const { clock } = parts.retries;
+  const endsAtMs = clock.monotonicMs() + deadlineMs;
+  for (let leftMs = deadlineMs, isRepeat = false; ; isRepeat = true) {
+    const signal = nextSignal();
+    try {
+      return await callOnce(
+        parts,
+        { deadlineMs: leftMs, signal },
+        {
+          method: "SyncRevocations",
+          send:
+            (client) =>
+            (...rest) =>
+              client.syncRevocations(toSyncRequest(call), ...rest),
+          read: fromSyncResponse,
+        },
+      );
+    } catch (thrown) {
+      const isLost = signal.aborted;
+      const error = isLost
+        ? connectionLost("SyncRevocations", DEAD_PATH)
+        : toSessionAuthorityError(thrown);
+      const isReplaced = isLost || (await awaitMove(parts.retries, error, endsAtMs));
+      leftMs = endsAtMs - clock.monotonicMs();
+      if (!isReplaced || isRepeat || leftMs < 1) throw error;
+    }
+  }
+}
+
+/** A watch stream that its transport can take off a replaced channel. */
+export interface OpenWatch extends WatchStream {
+  /** Makes the listener open a new stream before it closes this one, as `Goaway` does. */
+  readonly retire: () => void;
+}
+
+/** Opens a watch stream, and reports to the ejector if its instance seems to have lost the store. */
 export function openWatch(
-  client: RevocationServiceClient,
+  { client, ejector }: { readonly client: RevocationServiceClient; readonly ejector: Ejection },
   call: WatchCall,
   listener: WatchListener,
-): WatchStream & { readonly end: () => void } {
+): OpenWatch {
   const stream = detached(() => client.watchRevocations(toWatchRequest(call)));
   let isOver = false;
+  let isCancelled = false;
 
   function end(error: SessionAuthorityError): void {
     if (isOver) return;
     isOver = true;
     stream.cancel();
-    listener.onEnd(error);
+    const search = isStoreFailure(error) ? ejector.suspect() : undefined;
+    // Report the end after the search, so that the next stream goes to the instance that it found.
+    if (search === undefined) listener.onEnd(error);
+    else
+      void search.then(() => {
+        if (!isCancelled) listener.onEnd(error);
+      });
   }
   stream.on("data", (response: WatchRevocationsResponse) => {
     if (isOver) return;
     try {
       const message = fromWatchResponse(response);
+      if (message?.kind === "progress" && message.ranges.length === 0) void ejector.suspect();
       if (message !== undefined) listener.onMessage(message);
     } catch (thrown) {
       end(toSessionAuthorityError(thrown));
@@ -68,11 +108,12 @@ export function openWatch(
   });
   return {
     cancel: () => {
+      isCancelled = true;
       isOver = true;
       stream.cancel();
     },
-    end: () => {
-      end(connectionLost("WatchRevocations", DEAD_PATH));
+    retire: () => {
+      if (!isOver) listener.onMessage({ kind: "goaway", reconnectWithinMs: 0 });
     },
   };
 }

@@ -23,6 +23,9 @@ const BACKGROUND: ReadonlySet<string> = new Set([
   "ReportRefusals",
 ]);
 
+/** The message of grpc-js for an HTTP/2 stream that the peer reset with REFUSED_STREAM. */
+const REFUSED_STREAM = "Stream refused by server";
+
 /** A function that sends one attempt of a unary call: the shape of grpc-js's generated methods. */
 type Send<Res> = (
   metadata: Metadata,
@@ -96,6 +99,7 @@ export function toCallError(
   error: ServiceError,
   made: MadeCall,
 ): SessionAuthorityError {
+  if (error.code === status.UNAVAILABLE && error.details === REFUSED_STREAM) return refused(method);
   return wasSent(made) ? fromServiceError(method, error) : fromUnsentCall(method, error);
 }
 
@@ -190,6 +194,16 @@ function timedOut(
     reason: "timeout",
     applied,
     message: `${method} failed: no response from the authority within ${Math.round(deadlineMs)} ms`,
+  });
+}
+
+/** HTTP/2 guarantees that a refused stream was not processed (RFC 9113, section 8.7). */
+function refused(method: string): SessionAuthorityError {
+  return new SessionAuthorityError({
+    reason: "overloaded",
+    applied: "no",
+    message: `${method} failed: the authority refused the HTTP/2 stream without processing it`,
+    retryable: true,
   });
 }
 

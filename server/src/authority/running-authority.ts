@@ -105,7 +105,9 @@ export class RunningAuthority implements Authority {
       await store.start();
       hub.start();
       await hub.headsAfterNow(START_GRACE_MS);
-      health.start();
+      health.start(() => {
+        this.#parts.watchers.reportStoreLost();
+      });
       auditFile?.start();
       await this.#parts.archiveFile?.announce();
       this.#parts.archiveFile?.start();

@@ -1,7 +1,10 @@
+import { randomUUID } from "node:crypto";
+
 import { RevocationServiceService, SessionServiceService } from "@coatcheck/proto";
 import {
   type handleServerStreamingCall,
   type handleUnaryCall,
+  Metadata,
   type Server,
   type ServerWritableStream,
   status as GrpcCode,
@@ -15,7 +18,7 @@ import { STREAM_RETRY_MS } from "../admission/held-streams.js";
 import { RpcError, toRpcError, toServiceError } from "../wire/status.js";
 
 /*
- * Serves the two kinds of health check.
+ * Serves the three kinds of health check.
  *
  * Readiness (`""` and the service names) tells a load balancer whether to send traffic here. It is
  * SERVING only if every partition was pulled recently and can serve calls. A read-only Redis
@@ -24,6 +27,11 @@ import { RpcError, toRpcError, toServiceError } from "../wire/status.js";
  * Liveness (`liveness`) tells a supervisor whether a restart would help. It is always SERVING.
  * Otherwise a Redis outage would restart every authority instance just when the caches need them
  * most.
+ *
+ * The store check (`store`) tells a client whether to leave this instance (P-118). It is
+ * NOT_SERVING only if no partition at all is usable, since a single failed partition affects every
+ * instance alike. Its response carries a random id, by which a client can distinguish the instances
+ * behind one address.
  *
  * Health checks are unauthenticated. The implementation in grpc-health-check retains every service
  * name that was ever watched, so any peer could fill the memory. This one retains no unknown name
@@ -44,6 +52,14 @@ interface HealthEnvironment {
 
 const READINESS = ["", serviceName(SessionServiceService), serviceName(RevocationServiceService)];
 const LIVENESS = "liveness";
+const STORE = "store";
+const INSTANCE_HEADER = "coatcheck-instance";
+
+/**
+ * The store counts as lost if no partition was usable since this many evaluations ago. Counting
+ * evaluations instead of time means that a pause or an overloaded event loop cannot cause it.
+ */
+const LOST_EVALUATIONS = 3;
 
 /** The maximum number of health streams. It matches the default limit on watch streams. */
 const HEALTH_WATCHES_MAX = 10_000;
@@ -69,6 +85,10 @@ export class Health {
   #latePartitions = 0;
   readonly #report: StateReport;
   #timer: Timer | undefined;
+  readonly #instanceId = randomUUID();
+  /** The times of the latest evaluations, oldest first. */
+  #evaluatedAtMs: readonly number[] = [];
+  #wasStoreLost = false;
 
   constructor(environment: HealthEnvironment) {
     this.#environment = environment;
@@ -88,13 +108,18 @@ export class Health {
     server.addService(definition, { check: this.#check, watch: this.#watch, list: this.#list });
   }
 
-  /** Evaluates readiness now and then at every interval. */
-  start(): void {
-    this.#update();
-    this.#report.note(this.#latePartitions === 0 ? undefined : "late");
+  /**
+   * Evaluates readiness now and then at every interval. Each evaluation that finds the store lost
+   * calls `onStoreLost`.
+   */
+  start(onStoreLost?: () => void): void {
     const { clock, intervalMs } = this.#environment;
+    this.#evaluatedAtMs = [...this.#evaluatedAtMs, clock.monotonicMs()].slice(-LOST_EVALUATIONS);
+    this.#update();
+    if (this.#wasStoreLost) onStoreLost?.();
+    this.#report.note(this.#latePartitions === 0 ? undefined : "late");
     this.#timer = clock.setTimer(intervalMs, () => {
-      this.start();
+      this.start(onStoreLost);
     });
   }
 
@@ -115,6 +140,11 @@ export class Health {
           details: 'Unknown service name; use "" for readiness or "liveness" for liveness',
         });
       } else {
+        if (call.request.service === STORE) {
+          const headers = new Metadata();
+          headers.set(INSTANCE_HEADER, this.#instanceId);
+          call.sendMetadata(headers);
+        }
         callback(null, answer);
       }
     } catch (error) {
@@ -132,14 +162,23 @@ export class Health {
   };
 
   readonly #list: handleUnaryCall<unknown, unknown> = (_call, callback) => {
-    const statuses = [...READINESS, LIVENESS].map((name) => [name, this.#answer(name)] as const);
+    const statuses = [...READINESS, LIVENESS, STORE].map(
+      (name) => [name, this.#answer(name)] as const,
+    );
     callback(null, { statuses: Object.fromEntries(statuses) });
   };
 
   #answer(service: string): HealthResponse {
     if (service === LIVENESS) return { status: "SERVING" };
+    if (service === STORE) return { status: this.#isStoreLost() ? "NOT_SERVING" : "SERVING" };
     if (!READINESS.includes(service)) return { status: "SERVICE_UNKNOWN" };
     return { status: this.isReady ? "SERVING" : "NOT_SERVING" };
+  }
+
+  #isStoreLost(): boolean {
+    const { clock, unservedMs } = this.#environment;
+    const sinceMs = this.#evaluatedAtMs.at(-LOST_EVALUATIONS) ?? -Infinity;
+    return Math.min(...unservedMs()) >= clock.monotonicMs() - sinceMs;
   }
 
   #hold(call: HealthStream): void {
@@ -170,12 +209,16 @@ export class Health {
     const { unservedMs, readyWithinMs } = this.#environment;
     this.#latePartitions = unservedMs().filter((ageMs) => ageMs >= readyWithinMs).length;
     const isReady = !this.#isDraining && this.#latePartitions === 0;
-    if (isReady === this.#isReady) {
-      return;
-    }
+    const isStoreLost = this.#isStoreLost();
+    const changed = [
+      ...(isReady === this.#isReady ? [] : READINESS),
+      ...(isStoreLost === this.#wasStoreLost ? [] : [STORE]),
+    ];
     this.#isReady = isReady;
+    this.#wasStoreLost = isStoreLost;
+    if (changed.length === 0) return;
     for (const call of this.#watches) {
-      if (READINESS.includes(call.request.service)) call.write(this.#answer(call.request.service));
+      if (changed.includes(call.request.service)) call.write(this.#answer(call.request.service));
     }
   }
 

@@ -1,12 +1,13 @@
 import { SessionAuthorityError } from "#client/base/errors.js";
-import { RetryBudget, withRetries } from "#client/transport/retry.js";
+import { type Ejection, RetryBudget, withRetries } from "#client/transport/retry.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../fixtures/manual-clock.js";
 
 function surroundings(clock = new ManualClock()) {
   const randomness = { fraction: () => 1, requestId: () => "", secret: () => Buffer.alloc(32) };
-  return { clock, randomness, budget: new RetryBudget() };
+  const ejector: Ejection = { hasJustMoved: false, suspect: () => undefined };
+  return { clock, randomness, budget: new RetryBudget(), ejector };
 }
 
 function unavailable(): SessionAuthorityError {
@@ -30,6 +31,40 @@ function pausing(retryAfterMs: number): SessionAuthorityError {
 }
 
 describe("a call", () => {
+  it("waits for its channel to leave a failing instance, and is then retried without budget (P-118)", async () => {
+    const search = { end: (): void => undefined };
+    const ejector = {
+      hasJustMoved: false,
+      suspect: async () => {
+        await new Promise<void>((resolve) => (search.end = resolve));
+      },
+    };
+    const given = { ...surroundings(), ejector };
+    while (given.budget.spend());
+    const call = withRetries(given, 1_000, async () =>
+      ejector.hasJustMoved ? "served" : await Promise.reject(pausing(5_000)),
+    );
+    await new Promise(setImmediate);
+    given.clock.advance(400);
+    ejector.hasJustMoved = true;
+    search.end();
+    await new Promise(setImmediate);
+    given.clock.advance(20);
+
+    expect(await call).toBe("served");
+  });
+
+  it("reports the real reason within its deadline if the search finds no healthy instance", async () => {
+    const ejector = { hasJustMoved: false, suspect: () => new Promise<void>(() => undefined) };
+    const given = { ...surroundings(), ejector };
+    while (given.budget.spend());
+    const call = withRetries(given, 1_000, async () => await Promise.reject(pausing(100)));
+    await new Promise(setImmediate);
+    given.clock.advance(500);
+
+    await expect(call).rejects.toMatchObject({ reason: "store-unavailable", applied: "no" });
+  });
+
   it("keeps the pause that the authority asks for between its attempts (P-86)", async () => {
     const given = surroundings();
     const left: number[] = [];

@@ -1,0 +1,227 @@
+/**
+ * Moves a channel away from authority instances that have lost the store (P-118).
+ *
+ * A failed call only raises the suspicion, because one unavailable partition causes the same error
+ * on every instance. A health check on the channel decides. If it finds a failing instance, the
+ * ejector dials a single connection, which replaces the channel if it passes the same check. It
+ * dials a healthy address if the check found one. Otherwise it dials the target again, in case a
+ * load balancer picks another instance. Calls therefore never go to an unchecked connection.
+ *
+ * Later the ejector dials all addresses again, and returns to round-robin once none is failing.
+ *
+ * If no instance is healthy, the channel stays as it is. Its calls then report the real reason, and
+ * succeed as soon as the store is back.
+ */
+import { connectivityState } from "@grpc/grpc-js";
+
+import type { Clock, Timer } from "../base/clock.js";
+import type { Randomness } from "../base/random.js";
+import type { Dialled, RedialingChannel } from "./redialing-channel.js";
+import { type Probed, type Survey, survey } from "./store-probe.js";
+
+/** The pause after a search, in ms, by its outcome. Failures during the pause start no search. */
+const PAUSE_MS = { stayed: 400, moved: 1_000, unreachable: 4_000, proxied: 30_000 } as const;
+type Outcome = keyof typeof PAUSE_MS;
+
+/** The maximum number of dials in one search. */
+const DIALS_MAX = 10;
+/** The random delay before a dial grows by this step with each dial, in ms. */
+const DIAL_STEP_MS = 15;
+
+const BLIND_DIALS_MAX = 10;
+const BLIND_DIAL_INTERVAL_MS = 4_000;
+
+const RESTORE_MIN_MS = 4_000;
+const RESTORE_MAX_MS = 30_000;
+/** The time for all addresses to complete their handshakes before they are probed, in ms. */
+const HANDSHAKES_MS = 1_000;
+
+/**
+ * A token bucket for the dials that a client makes without knowing of a healthy instance. All of
+ * its channels share it, which prevents a reconnect storm when every instance has lost the store.
+ */
+export class DialBudget {
+  readonly #clock: Clock;
+  /** The time at which the bucket was, or would have been, empty. */
+  #emptyAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Takes a token, and returns false if there is none. If the search has met several failing
+   * instances, the store itself is probably down, and the dial empties the bucket.
+   */
+  take(failingInstances: number): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    const sinceMs = Math.max(this.#emptyAtMs, nowMs - BLIND_DIALS_MAX * BLIND_DIAL_INTERVAL_MS);
+    if (nowMs - sinceMs < BLIND_DIAL_INTERVAL_MS) return false;
+    this.#emptyAtMs = failingInstances > 1 ? nowMs : sinceMs + BLIND_DIAL_INTERVAL_MS;
+    return true;
+  }
+
+  /** Adds tokens, because some instance has proved healthy. By default it fills the bucket. */
+  refill(tokens = BLIND_DIALS_MAX): void {
+    this.#emptyAtMs -= tokens * BLIND_DIAL_INTERVAL_MS;
+  }
+}
+
+/** The dependencies of an `Ejector`. */
+interface EjectorOptions<Client extends Dialled> {
+  readonly channel: RedialingChannel<Client>;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly dials: DialBudget;
+  /** Opens a channel with new connections to all addresses of the target. */
+  readonly openAll: () => Client;
+  /** Opens a channel with one new connection, to `address` or else to the target. */
+  readonly openOne: (address: string | undefined) => Client;
+  /** Called after the channel was replaced. */
+  readonly onMoved?: (() => void) | undefined;
+}
+
+/** Keeps one channel away from failing instances. The comment at the top has the rules. */
+export class Ejector<Client extends Dialled & Probed> {
+  readonly #options: EjectorOptions<Client>;
+  readonly #candidates = new Set<Client>();
+  /** The single connection that last replaced the channel. */
+  #single: Client | undefined;
+  #search: Promise<void> | undefined;
+  #pausedUntilMs = Number.NEGATIVE_INFINITY;
+  #lastOutcome: Outcome = "stayed";
+  #restoreTimer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(options: EjectorOptions<Client>) {
+    this.#options = options;
+  }
+
+  /** True shortly after the channel has left a failing instance, whose errors may still arrive. */
+  get hasJustMoved(): boolean {
+    return this.#lastOutcome === "moved" && this.#options.clock.monotonicMs() < this.#pausedUntilMs;
+  }
+
+  /**
+   * Reports a sign that an instance on the channel has lost the store. Returns the search for a
+   * healthy instance if one is running, which never rejects.
+   */
+  suspect(): Promise<void> | undefined {
+    const { clock } = this.#options;
+    if (this.#isClosed || clock.monotonicMs() < this.#pausedUntilMs) return undefined;
+    this.#search ??= this.#findHealthy()
+      .catch((): Outcome => "unreachable")
+      .then((outcome) => {
+        this.#pausedUntilMs = clock.monotonicMs() + PAUSE_MS[outcome];
+        this.#lastOutcome = outcome;
+        this.#search = undefined;
+      });
+    return this.#search;
+  }
+
+  /** Stops searching, and closes the connections that are being probed. */
+  close(): void {
+    this.#isClosed = true;
+    this.#restoreTimer?.cancel();
+    for (const candidate of this.#candidates) candidate.close();
+  }
+
+  async #findHealthy(): Promise<Outcome> {
+    const { channel, clock, randomness, dials, openOne } = this.#options;
+    const failing = new Set<string>();
+    for (let dial = 1; dial <= DIALS_MAX; dial += 1) {
+      const current = await survey(channel.client, clock);
+      // An HTTP/2 proxy picks the instance for each call, so a new connection would change nothing.
+      if (current.isProxied) return "proxied";
+      if (current.failing.length === 0) return "stayed";
+      if (channel.client === this.#single) {
+        // The instances that were ejected earlier may have recovered.
+        this.#reopenAll();
+        continue;
+      }
+      for (const instance of current.failing) failing.add(instance);
+      const address = current.healthy[Math.floor(randomness.fraction() * current.healthy.length)];
+      if (address === undefined && !dials.take(failing.size)) return "stayed";
+      await this.#sleep(randomness.fraction() * DIAL_STEP_MS * dial);
+      const candidate = this.#track(() => openOne(address));
+      const hasMoved = await this.#adoptIf(candidate, (found) => {
+        for (const instance of found.failing) failing.add(instance);
+        return found.healthy.length > 0 && found.failing.length === 0;
+      });
+      if (hasMoved) {
+        this.#single = candidate;
+        dials.refill();
+        this.#restoreAfter(RESTORE_MIN_MS);
+        this.#restoreOnDisconnect(candidate);
+        return "moved";
+      }
+      // A healthy address that rejects one new connection will reject the next one too.
+      if (address !== undefined && dial > 1) return "unreachable";
+    }
+    return "stayed";
+  }
+
+  #restoreAfter(delayMs: number): void {
+    const { channel, clock, randomness } = this.#options;
+    this.#restoreTimer?.cancel();
+    this.#restoreTimer = clock.setTimer(delayMs * (0.5 + randomness.fraction() / 2), () => {
+      void this.#restore()
+        .catch(() => false)
+        .then((isRestored) => {
+          if (isRestored || this.#isClosed || channel.client !== this.#single) return;
+          this.#restoreAfter(Math.min(RESTORE_MAX_MS, 2 * delayMs));
+        });
+    });
+  }
+
+  async #restore(): Promise<boolean> {
+    const candidate = this.#track(this.#options.openAll);
+    candidate.getChannel().getConnectivityState(true);
+    await this.#sleep(HANDSHAKES_MS);
+    return await this.#adoptIf(candidate, ({ failing }) => failing.length === 0);
+  }
+
+  /** Returns to all addresses if the single connection closes, because its address may be gone. */
+  #restoreOnDisconnect(single: Client): void {
+    const connection = single.getChannel();
+    connection.watchConnectivityState(connectivityState.READY, Number.POSITIVE_INFINITY, () => {
+      if (connection.getConnectivityState(false) === connectivityState.SHUTDOWN) return;
+      this.#pausedUntilMs = Number.NEGATIVE_INFINITY;
+      this.#reopenAll();
+    });
+  }
+
+  #reopenAll(): void {
+    this.#restoreTimer?.cancel();
+    this.#options.channel.replace();
+    this.#options.onMoved?.();
+  }
+
+  /** Opens a candidate channel. Throws after `close`, which ends the search. */
+  #track(open: () => Client): Client {
+    if (this.#isClosed) throw new Error("The transport is closed");
+    const candidate = open();
+    this.#candidates.add(candidate);
+    return candidate;
+  }
+
+  /** Probes a candidate. It replaces the channel if `accept` returns true, and is closed if not. */
+  async #adoptIf(candidate: Client, accept: (found: Survey) => boolean): Promise<boolean> {
+    const { channel, clock, onMoved } = this.#options;
+    let isAdopted = false;
+    try {
+      isAdopted = accept(await survey(candidate, clock)) && channel.adopt(candidate);
+    } finally {
+      this.#candidates.delete(candidate);
+      if (!isAdopted) candidate.close();
+    }
+    if (isAdopted) onMoved?.();
+    return isAdopted;
+  }
+
+  async #sleep(delayMs: number): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#options.clock.setTimer(delayMs, resolve);
+    });
+  }
+}

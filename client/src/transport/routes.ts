@@ -1,0 +1,181 @@
+import { RevocationServiceClient, SessionServiceClient } from "@coatcheck/proto";
+import type { ChannelCredentials, Client as GrpcClient, ClientOptions } from "@grpc/grpc-js";
+import type { Tracer } from "@opentelemetry/api";
+
+import type { Clock } from "../base/clock.js";
+import type { Randomness } from "../base/random.js";
+import {
+  type ClientCredentials,
+  directChannel,
+  OWN_CHANNEL,
+  type ServiceKey,
+  SHARED_CHANNEL,
+  SINGLE_CHANNEL,
+  toChannelCredentials,
+  withServiceKey,
+} from "./channel-options.js";
+import { DialBudget, Ejector } from "./ejector.js";
+import { OpenCalls } from "./open-calls.js";
+import { RedialingChannel } from "./redialing-channel.js";
+import { RetryBudget } from "./retry.js";
+import type { CallParts } from "./unary-call.js";
+
+/** The address of the authority, and the clock and randomness of the transport. */
+export interface RouteOptions {
+  /** Any gRPC name: `dns:///authority.internal:7443`, `ipv4:10.0.0.1:7443,10.0.0.2:7443`. */
+  readonly target: string;
+  /** The gRPC name that the stream goes to. */
+  readonly watchTarget: string;
+  readonly credentials: ClientCredentials;
+  readonly serviceKey: ServiceKey | undefined;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly tracer?: Tracer | undefined;
+}
+
+/** The callbacks through which calls in flight learn that their channel was replaced. */
+interface RouteListener {
+  /** The Sync channel had stopped responding. */
+  readonly onSyncsLost: () => void;
+  /** The watch stream's channel has new connections. */
+  readonly onWatchMoved: () => void;
+}
+
+/** The channel of each kind of call (P-31). */
+export interface Routes {
+  readonly calls: CallParts<SessionServiceClient>;
+  readonly revocations: CallParts<SessionServiceClient>;
+  readonly syncs: CallParts<RevocationServiceClient>;
+  readonly watch: Pick<CallParts<SessionServiceClient>, "retries"> & {
+    readonly client: () => RevocationServiceClient;
+  };
+  /** Notes that a Sync succeeded, which proves that some instance can use the store. */
+  readonly noteSynced: () => void;
+  /** Closes all channels and cancels the calls in flight. */
+  readonly close: () => void;
+}
+
+type ClientClass<Client> = new (
+  target: string,
+  credentials: ChannelCredentials,
+  options: ClientOptions,
+) => Client;
+
+/** The settings of one channel. */
+interface Route<Client> extends Pick<
+  ConstructorParameters<typeof RedialingChannel>[0],
+  "onAnswered" | "onReplaced"
+> {
+  readonly target?: string;
+  /** True if the first connections may be shared with other clients in this process. */
+  readonly isShared?: boolean;
+  readonly onMoved?: () => void;
+  readonly Class: ClientClass<Client>;
+}
+
+/** Builds the channels. Each connects when its first call is made. */
+export function openRoutes(options: RouteOptions, listener: RouteListener): Routes {
+  const { target, watchTarget, tracer } = options;
+  const factory = new RouteFactory(options);
+  const Class = SessionServiceClient;
+  const calls = factory.open({ Class, isShared: true });
+  const watch = factory.open({
+    Class,
+    target: watchTarget,
+    onReplaced: listener.onWatchMoved,
+    onMoved: listener.onWatchMoved,
+  });
+  // Under load, the authority limits the concurrent calls on a connection that carries validations.
+  // Revocations avoid that connection, and need no fourth one to the same instance (P-119).
+  const revocations = watchTarget === target ? watch : factory.open({ Class });
+  const syncs = factory.open({
+    Class: RevocationServiceClient,
+    // Syncs are sent about once per second, so they are the first to notice that a peer is back.
+    onAnswered: (peer, sentAtMs) => {
+      calls.channel.answeredElsewhere(peer, sentAtMs);
+      revocations.channel.answeredElsewhere(peer, sentAtMs);
+    },
+    onReplaced: (sinceMs) => {
+      listener.onSyncsLost();
+      calls.channel.redialUnlessHeardSince(sinceMs);
+      if (revocations !== watch) {
+        revocations.channel.redialUnlessHeardSince(sinceMs);
+        return;
+      }
+      // A stream to the same target is probably dead too, and reopening it costs only one call.
+      watch.channel.replace();
+      listener.onWatchMoved();
+    },
+  });
+  return {
+    calls: { ...calls, tracer },
+    revocations: { ...revocations, tracer },
+    syncs,
+    watch: {
+      retries: watch.retries,
+      client: () => {
+        const borrowed = { channelOverride: watch.channel.client.getChannel() };
+        return factory.client(RevocationServiceClient, watchTarget, borrowed);
+      },
+    },
+    noteSynced: () => {
+      factory.dials.refill(1);
+    },
+    close: () => {
+      factory.close();
+    },
+  };
+}
+
+/** Opens channels that share the credentials, the retry budget and the dial budget. */
+class RouteFactory {
+  readonly dials: DialBudget;
+  readonly #options: RouteOptions;
+  readonly #credentials: ChannelCredentials;
+  readonly #budget = new RetryBudget();
+  readonly #open = new OpenCalls();
+  readonly #opened: { close(): void }[] = [];
+
+  constructor(options: RouteOptions) {
+    this.#options = options;
+    this.#credentials = toChannelCredentials(options.credentials);
+    this.dials = new DialBudget(options.clock);
+  }
+
+  client<Client>(Class: ClientClass<Client>, target: string, options: ClientOptions): Client {
+    return new Class(target, this.#credentials, withServiceKey(options, this.#options.serviceKey));
+  }
+
+  open<Client extends GrpcClient>(route: Route<Client>): CallParts<Client> {
+    const { clock, randomness } = this.#options;
+    const { Class, target = this.#options.target, isShared, onMoved, ...callbacks } = route;
+    let next = isShared === true ? SHARED_CHANNEL : OWN_CHANNEL;
+    const channel = new RedialingChannel({
+      ...callbacks,
+      clock,
+      open: () => {
+        const client = this.client(Class, target, next);
+        // A replacement needs its own connections, because the shared ones may be dead.
+        next = OWN_CHANNEL;
+        return client;
+      },
+    });
+    const direct = directChannel(channel.client.getChannel().getTarget());
+    const ejector = new Ejector({
+      ...{ channel, clock, randomness, onMoved, dials: this.dials },
+      openAll: () => this.client(Class, target, OWN_CHANNEL),
+      openOne: (address) =>
+        address === undefined
+          ? this.client(Class, target, SINGLE_CHANNEL)
+          : this.client(Class, `dns:///${address}`, direct),
+    });
+    this.#opened.push(ejector, channel);
+    const retries = { clock, randomness, budget: this.#budget, ejector };
+    return { channel, open: this.#open, retries };
+  }
+
+  close(): void {
+    for (const each of this.#opened) each.close();
+    this.#open.endAll();
+  }
+}
