@@ -6,9 +6,11 @@ import { createSessionClient, type Validation } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { createAuthority } from "../../fixtures/authority.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { startCutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { ManualClock } from "../../fixtures/manual-clock.js";
+import { createService } from "../../fixtures/services.js";
 import { wrappedStore, type Intercept } from "../../fixtures/wrapped-store.js";
 import { tokenIn } from "../unit/client/support/batching-bench.js";
 import { pending } from "../unit/client/support/fake-transport.js";
@@ -103,6 +105,38 @@ describe("streamed validations of the SDK", () => {
     await client.close();
     expect(await answers).toEqual(["closed"]);
     expect(clock.timerCount).toBe(0);
+  });
+});
+
+describe("a rotated service key (P-115)", () => {
+  it("fails no validation when the authority drops the key of the open stream", async () => {
+    let key = newServiceKey();
+    function callers(): string {
+      return callersSection([{ name: "web", roles: ["validator"], tenants: ["acme"], key }]);
+    }
+    const file = new ConfigurationOnDisk(callers());
+    const authority = await createAuthority({
+      configurationPath: file.path,
+      maxStalenessMs: 60_000,
+    });
+    const client = createService(authority.address, {
+      serviceKey: () => key,
+      deadlineMs: 30_000,
+    });
+    onTestFinished(async () => {
+      await client.close();
+      await authority.close();
+      file.remove();
+    });
+    await client.ready();
+    expect(wordOf(await client.validate(tokenIn(0, 0)))).toBe("not-found");
+
+    key = newServiceKey();
+    file.write(callers());
+    const inFlight = client.validate(tokenIn(0, 1));
+    authority.reload();
+
+    expect(wordOf(await inFlight)).toBe("not-found");
   });
 });
 

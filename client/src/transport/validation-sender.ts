@@ -19,8 +19,8 @@ export function validationSender(
   { clock, batching }: { readonly clock: Clock; readonly batching: boolean },
 ): SendValidation {
   // A mock that is a `Proxy` returns a function for any name, but does not own it.
-  const streamed = Object.hasOwn(transport, "streamValidation") && transport.streamValidation;
-  if (batching && streamed) return streamed;
+  const isStreaming = batching && Object.hasOwn(transport, "streamValidation");
+  if (isStreaming && transport.streamValidation !== undefined) return transport.streamValidation;
   if (batching && transport.validateBatch !== undefined) return batchSender(transport, clock);
   return (outgoing) => sendAlone(transport, outgoing, outgoing.deadlineMs);
 }

@@ -287,11 +287,12 @@ export class Validator {
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
   #arrive(asked: ValidationInput, { request }: Sending, answer: ValidationReply): Arrival {
     const { cache, counters, options } = this.#parts;
-    const { tenantId, digest, followed } = asked;
+    const { tenantId = "", digest, followed } = asked;
+    const anyTenant = tenantId === "" ? options.tenantIds : undefined;
     if (request === undefined)
       throw new Error("Internal error: a validation response arrived before its request was sent");
     if (followed !== undefined) return { request, reply: withSession(answer, followed) };
-    const reply = this.#ifCovered(ofTenant(answer, tenantId ? [tenantId] : options.tenantIds));
+    const reply = this.#ifCovered(ofTenant(answer, anyTenant ?? [tenantId]));
     const refusal = cache.fill(request, { digest, reply }, instantOf(this.#clock));
     if (refusal !== undefined) countOne(counters.fillsRefused, refusal);
     this.#parts.onAnswer(request, reply);

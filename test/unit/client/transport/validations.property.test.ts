@@ -65,7 +65,7 @@ class SlowAuthority extends FakeTransport {
       for (const item of items) {
         if (item.id <= stream.lastId) this.violations.push("an id was reused");
         stream.lastId = item.id;
-        void this.#serveItem(item).then((result) => {
+        const served = this.#serveItem(item).then((result) => {
           stream.outstanding -= 1;
           stream.credit = pick(this.#random, CREDITS);
           const chance = this.#random();
@@ -74,6 +74,7 @@ class SlowAuthority extends FakeTransport {
           const results = chance > 0.98 ? [result, result] : [result];
           call.respond({ items: results, credit: stream.credit, retiring: chance > 0.95 });
         });
+        served.catch((error: unknown) => this.violations.push(String(error)));
       }
     });
   }
