@@ -1,11 +1,12 @@
 import type { NextFunction, Request, Response } from "express";
 
 import type { SessionClient } from "../session-client.js";
+import { useDictionaryMode } from "../web/dictionary-mode.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import { describeRequest, sendRefusal, writeHeadersInTime } from "../web/node-http.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
-import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+import { isKnownToPass, refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
 
 export * from "./common.js";
 
@@ -27,6 +28,9 @@ export interface ExpressOptions extends GateOptions<Request> {
    */
   readonly onRefusal?: (refusal: SessionRefusal, request: Request, response: Response) => unknown;
 }
+
+/** A request with its visit. `owner` keeps a copy of the request from inheriting the visit. */
+type Marked = Request & Partial<Record<symbol, { readonly owner: Request; readonly visit: Visit }>>;
 
 /** An Express middleware that preserves the types of a route's parameters. */
 type Middleware = <Params>(
@@ -58,16 +62,23 @@ export function coatcheck(
   { onRefusal, ...options }: ExpressOptions = {},
 ): ExpressSessions {
   const gate = new SessionGate(sessions, options);
-  const visits = new WeakMap<Request, Visit>();
+  // Not a WeakMap: its values refer to their keys, which makes every garbage collection slower.
+  const key = Symbol("coatcheck visit");
 
-  async function open(request: Request, response: Response): Promise<Visit> {
+  async function open(request: Marked, response: Response): Promise<Visit> {
+    useDictionaryMode(request);
+    useDictionaryMode(response);
+    const { method, header, onEnd } = describeRequest(request, response);
+    const form = (): unknown => request.body;
     const visit = await gate.open({
-      ...describeRequest(request, response),
       native: request,
+      method,
       ipAddress: request.ip,
-      form: (): unknown => request.body,
+      header,
+      form,
+      onEnd,
     });
-    visits.set(request, visit);
+    request[key] = { owner: request, visit };
     writeHeadersInTime(visit, response);
     return visit;
   }
@@ -78,16 +89,17 @@ export function coatcheck(
   }
 
   function guard(rule?: Rule): Middleware {
-    async function pass(request: Request, response: Response, next: NextFunction) {
-      const visit = visits.get(request) ?? (await open(request, response));
+    async function pass(request: Marked, response: Response, next: NextFunction) {
+      const known = request[key];
+      const visit = known?.owner === request ? known.visit : await open(request, response);
       request.coatcheck = visit.coatcheck;
-      const refusal = await refusalOf(visit, rule);
+      const refusal = isKnownToPass(visit, rule) ? undefined : await refusalOf(visit, rule);
       if (refusal === undefined) next();
       else await refuse(refusal, request, response);
     }
     // Express 4 ignores a promise that a middleware returns, so pass errors to `next`.
     return (request, response, next) => {
-      pass(request as Request, response, next).catch(next);
+      pass(request as Request as Marked, response, next).catch(next);
     };
   }
 

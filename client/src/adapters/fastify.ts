@@ -60,12 +60,11 @@ export function coatcheck(
     return async (request, reply) => {
       const visit = visits.get(request) ?? (await open(request, reply));
       request.coatcheck = visit.coatcheck;
-      const refusal = await refusalOf(visit, rule);
-      if (refusal !== undefined) throw refusal;
+      await enforce(visit, rule);
       const met = rulesMet.get(request) ?? [];
       // Recheck earlier rules after the body is read, because a sender can delay it past a
       // revocation.
-      if (rule === undefined) for (const early of met) await visit.coatcheck.require(early);
+      if (rule === undefined) for (const early of met) await enforce(visit, early);
       else rulesMet.set(request, [...met, rule]);
     };
   }
@@ -82,4 +81,9 @@ export function coatcheck(
     [Symbol.for("skip-override")]: true,
     [Symbol.for("fastify.display-name")]: "coatcheck",
   });
+}
+
+async function enforce(visit: Visit, rule?: Rule): Promise<void> {
+  const refusal = await refusalOf(visit, rule);
+  if (refusal !== undefined) throw refusal;
 }

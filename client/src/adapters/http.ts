@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 
 import { errorClassOf } from "../base/errors.js";
 import type { SessionClient } from "../session-client.js";
-import type { GateOptions, Rule } from "../web/gate-options.js";
+import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import { describeRequest, sendRefusal, writeHeadersInTime } from "../web/node-http.js";
 import type { RequestSession } from "../web/request-session.js";
 import { refusalOf, SessionGate } from "../web/session-gate.js";
@@ -51,7 +51,7 @@ export function coatcheck(
     async open(request, response, rule) {
       const visit = await gate.open(describeRequest(request, response));
       writeHeadersInTime(visit, response);
-      const refusal = await refusalOf(visit, rule);
+      const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
       if (refusal === undefined) return visit.coatcheck;
       sendRefusal(refusal, response);
       return undefined;
@@ -64,7 +64,7 @@ export function coatcheck(
         const visit = await gate.open(describeRequest(request, socket));
         // The WebSocket library writes the response, so no cookie can be set after this point.
         visit.writeHeaders(new Headers());
-        const refusal = await refusalOf(visit, rule);
+        const refusal = await refusalOf(visit, readRule(rule));
         if (refusal === undefined) return visit.coatcheck;
         refuseHandshake(socket, refusal.status, refusal.headers);
       } catch (thrown) {

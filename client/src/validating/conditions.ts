@@ -69,7 +69,9 @@ function compareBinding(
   presented: ResolvedConditions["binding"],
 ): { readonly mismatches: readonly BindingField[]; readonly warnings: readonly BindingField[] } {
   const { bindingPolicy: policy, device } = session;
-  if (presented === undefined) return { mismatches: NO_FIELDS, warnings: NO_FIELDS };
+  const isOff =
+    policy.ipAddress === "off" && policy.userAgent === "off" && policy.deviceId === "off";
+  if (presented === undefined || isOff) return { mismatches: NO_FIELDS, warnings: NO_FIELDS };
   const fields: readonly (readonly [BindingField, BindingMode, () => boolean])[] = [
     ["ip_address", policy.ipAddress, () => isSameClientAddress(presented.ipAddress, session)],
     ["user_agent", policy.userAgent, () => isSameText(presented.userAgent, device.userAgent)],

@@ -48,6 +48,19 @@ export class SessionActions<Native> implements RequestSession {
     this.#state = state;
   }
 
+  /**
+   * True if `require(rule)` would succeed without learning anything from its validation. Only the
+   * client evaluates authentication requirements, so a rule that has one always needs `require`.
+   */
+  static isKnownToMeet(coatcheck: RequestSession, rule: Rule): boolean {
+    const session = #state in coatcheck ? coatcheck.#state.justValidated : undefined;
+    return (
+      session !== undefined &&
+      Object.keys(rule).every((key) => key === "allowAnonymous" || key === "audienceClientIds") &&
+      mismatchOf(session, rule) === undefined
+    );
+  }
+
   get session(): Session | undefined {
     return this.#state.session;
   }
@@ -58,9 +71,8 @@ export class SessionActions<Native> implements RequestSession {
 
   async require(rule?: Rule): Promise<Session> {
     const { allowAnonymous, audienceClientIds, ...requirements } = readRule(rule);
-    const { subject, clientId } = this.#validSession();
-    if (subject === "" && allowAnonymous !== true) throw new SessionRefusal("anonymous");
-    if (audienceClientIds?.includes(clientId) === false) throw new SessionRefusal("wrong-client");
+    const mismatch = mismatchOf(this.#validSession(), { allowAnonymous, audienceClientIds });
+    if (mismatch !== undefined) throw new SessionRefusal(mismatch);
     return await this.#validateAgain(requirements);
   }
 
@@ -248,6 +260,15 @@ export class SessionActions<Native> implements RequestSession {
     this.#state.validation = answerOf(session);
     return issued;
   }
+}
+
+/** Checks the parts of a rule that depend only on the session's subject and client id. */
+function mismatchOf(
+  { subject, clientId }: Session,
+  { allowAnonymous, audienceClientIds }: { readonly [Key in keyof Rule]: Rule[Key] | undefined },
+): "anonymous" | "wrong-client" | undefined {
+  if (subject === "" && allowAnonymous !== true) return "anonymous";
+  return audienceClientIds?.includes(clientId) === false ? "wrong-client" : undefined;
 }
 
 /** Builds a valid result for a session that the authority has just returned. */

@@ -88,12 +88,18 @@ export class SessionGate<Native> {
   }
 }
 
+/** True if a request may proceed without another validation. `rule` must come from `readRule`. */
+export function isKnownToPass({ refusal, coatcheck }: Visit, rule?: Rule): boolean {
+  if (refusal !== undefined) return false;
+  return rule === undefined || SessionActions.isKnownToMeet(coatcheck, rule);
+}
+
 /**
  * Returns the refusal for a request, from the gate's own checks or from `rule`; undefined if it may
- * proceed.
+ * proceed. `rule` must come from `readRule`.
  */
 export async function refusalOf(visit: Visit, rule?: Rule): Promise<SessionRefusal | undefined> {
-  if (visit.refusal !== undefined || rule === undefined) return visit.refusal;
+  if (visit.refusal !== undefined || isKnownToPass(visit, rule)) return visit.refusal;
   try {
     await visit.coatcheck.require(rule);
     return undefined;

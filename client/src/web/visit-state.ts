@@ -1,4 +1,5 @@
 import { type FailureReason, SessionAuthorityError } from "../base/errors.js";
+import { ageMs, type Instant, instantOf } from "../base/instant.js";
 import type { Session } from "../base/session.js";
 import type { Follow } from "../following/followers.js";
 import type { TenantSessions } from "../session-client.js";
@@ -48,6 +49,8 @@ export class VisitState<Native> {
   token: string | undefined;
   validation = NO_TOKEN;
   hasResponded = false;
+  /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
+  #reusable: { readonly validation: Validation; readonly calledAt: Instant } | undefined;
 
   constructor(parts: GateParts<Native>, request: GateRequest<Native>, sessions: TenantSessions) {
     const bearer = readBearerToken(request.header("authorization"));
@@ -76,14 +79,31 @@ export class VisitState<Native> {
     return value === undefined ? undefined : imported.idOf(value);
   }
 
+  /**
+   * The session, if validating it again would reveal nothing new: the process has handled no I/O
+   * since `validate`, so neither a revocation nor a delayed request body can have arrived. The
+   * result must also still be within its lease, because synchronous code can take any time.
+   */
+  get justValidated(): Session | undefined {
+    const { validation } = this;
+    if (this.#reusable?.validation !== validation || validation.kind !== "valid") return undefined;
+    const elapsedMs = ageMs(this.#reusable.calledAt, instantOf(this.parts.clock));
+    return elapsedMs < (validation.holdsForMs ?? 0) ? validation.session : undefined;
+  }
+
   /** Validates the token with the request's binding. This counts as activity. */
   async validate(): Promise<void> {
+    const calledAt = instantOf(this.parts.clock);
     this.validation = await this.sessions.validate(this.token, { binding: this.binding });
+    this.#reusable = { validation: this.validation, calledAt };
+    // This runs after the pending promise callbacks, and before any timer or I/O callback.
+    process.nextTick(() => (this.#reusable = undefined));
   }
 
   /** Makes a newly issued token the request's token, and sets its cookies. */
   adopt(issued: Issued): void {
     this.token = issued.token.reveal();
+    this.#reusable = undefined;
     this.cookies?.set(issued);
   }
 
