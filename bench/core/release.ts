@@ -9,6 +9,12 @@ const COMMIT = "ae8e04c9e0c6f60ee4311963e129785113b335ad";
  */
 export const RELEASE = COMMIT.slice(0, 8);
 
+/** The target for a rate that must not fall below that of the release, and a note that explains it. */
+export const NO_SLOWER = {
+  target: { atLeast: 0.95 },
+  note: `The goal is to be no slower than release ${RELEASE}. The target allows 5% for measurement noise.`,
+};
+
 /** Compiles that release into a temporary directory, and returns the directory. */
 export function compileBaseline(): string {
   const root = createTemporaryFolder("release");

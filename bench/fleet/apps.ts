@@ -6,7 +6,7 @@ import type { Bench } from "../core/scenario.js";
 import { installRivals } from "../rivals/install.js";
 
 /** One of the Express applications in `bench/rivals`. */
-interface App {
+export interface App {
   readonly child: Child;
   readonly origin: string;
 }

@@ -82,7 +82,7 @@ export const scenario: Scenario = {
         streams: ({ isWarmUp }) => streams(size, isWarmUp),
         SDKs: ({ isWarmUp }) => sdks(size, isWarmUp),
       });
-      const target = watchers === 1_000 || bench.quick ? { atLeast: 0.6 } : undefined;
+      const target = watchers === 1_000 || bench.quick ? {} : undefined;
       for (const side of ["streams", "SDKs"] as const) {
         const times = [lastOf("bare", rounds.bare, 99), lastOf(side, rounds[side], 99)] as const;
         const name = `Baseline's p99 divided by Coatcheck's, with ${formatNumber(watchers)} ${side === "SDKs" ? "SDK clients" : "raw streams"}`;

@@ -1,13 +1,21 @@
-import { startAuthority, startRedis } from "../../core/deployment.js";
-import { interleave, measure, rates, throughputFigures } from "../../core/rounds.js";
-import type { Scenario } from "../../core/scenario.js";
+import type { BuildOptions } from "../../core/built.js";
+import { pinToCores } from "../../core/cores.js";
+import { RELEASE } from "../../core/release.js";
+import { cpuOf, interleave, measure, rates, throughputFigures } from "../../core/rounds.js";
+import type { Bench, Figure, Scenario } from "../../core/scenario.js";
 import { ratio } from "../../core/statistics.js";
 import { cost, latency } from "../../fleet/figures.js";
 import { timeEach } from "../../fleet/load.js";
 import type { ColdSdk } from "../../fleet/processes/cold-sdk.js";
 import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
+import { startStage } from "../../load/stage.js";
+import { startEcho } from "../../load/start-echo.js";
 import { formatNumber } from "../../report/format.js";
+
+const CONCURRENCY = 64;
+const CLIENTS = 50;
+const ROUNDS = 5;
 
 export const scenario: Scenario = {
   title: "Cache misses",
@@ -15,13 +23,22 @@ export const scenario: Scenario = {
     "How fast does the SDK fill an empty cache, and how much memory does a cached session use?",
   tables: [
     {
-      heading: "256 concurrent cache misses",
+      heading: `${CONCURRENCY} concurrent requests`,
       rows: {
-        "batching on": "With batching (the default)",
-        "batching off": "With `batching: false`",
+        "batching on": "Cache misses on the validation stream (the default)",
+        "batching off": "Cache misses as unary calls (`batching: false`)",
+        echo: "Baseline: bare unary grpc-js echo",
       },
       columns: {
-        "Validations per second": "*",
+        "Requests per second": "*",
+      },
+    },
+    {
+      heading: `${CLIENTS} clients with one request each`,
+      rows: { "this build": "This build", "the release": `Release ${RELEASE}` },
+      columns: {
+        "Authority CPU per miss": "*: CPU of server",
+        "Client CPU per miss": "*: CPU of service",
       },
     },
     {
@@ -48,38 +65,42 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const count = bench.quick ? 256 : 5_120;
-    const redis = await startRedis(bench);
-    const { address, child } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
-    const args = [address, String(count)];
+    const stage = await startStage(bench, { env: LONGEST_BOUND });
+    const echo = await startEcho(bench, stage);
+    const args = [stage.address, String(count), echo.address];
     const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args });
-    const processes = { service: service.child.pid, server: child.pid, Redis: redis.pid };
-    async function validate(batching: boolean) {
-      await service.call("renew", batching);
-      return await measure(processes, () => service.call("validate", { count, width: 256 }));
+    const processes = { service: service.child.pid, ...stage.processes };
+    const pinning = pinToCores(
+      { "the server": [processes.server, echo.pid] },
+      { "the clients": processes.service },
+    );
+    async function validate(options: { clients: number; batching: boolean }) {
+      await service.call("renew", options);
+      return await measure(processes, () => service.call("validateInTurn", CONCURRENCY));
     }
-    const rounds = await interleave(bench, 5, {
-      "batching on": () => validate(true),
-      "batching off": () => validate(false),
+    const rounds = await interleave(bench, ROUNDS, {
+      "batching on": () => validate({ clients: 4, batching: true }),
+      echo: () =>
+        measure({ service: processes.service, server: echo.pid }, () =>
+          service.call("echo", CONCURRENCY),
+        ),
+      "batching off": () => validate({ clients: 1, batching: false }),
     });
     const calls = bench.quick ? 10 : 300;
     const lone = await interleave(bench, 3, {
       miss: () => service.call("timeMisses", calls),
       create: () => service.call("timeCreations", calls),
-      "PING of Redis": () => timeEach(calls, () => redis.admin.ping()),
+      "PING of Redis": () => timeEach(calls, () => stage.redis.admin.ping()),
     });
-    const { memory } = await interleave(bench, 3, {
-      async memory() {
-        await service.call("renew", true);
-        return await service.call("weigh");
-      },
-    });
+    const { memory } = await interleave(bench, 3, { memory: () => service.call("weigh") });
     return {
       figures: [
         ratio(
-          "Rate of cache misses with batching, relative to no batching",
-          rates(rounds, "batching on", "batching off"),
-          { atLeast: 4 },
+          "Rate of cache misses, relative to a bare unary echo",
+          rates(rounds, "batching on", "echo"),
+          { atLeast: 3 },
         ),
+        ...(await compareBuilds(bench)),
         ...throughputFigures(rounds),
         ...Object.entries(lone).flatMap(([name, times]) =>
           [50, 99].map((percent) => latency(`single ${name}`, times, percent)),
@@ -97,7 +118,52 @@ export const scenario: Scenario = {
       ],
       notes: [
         `A new client validates ${formatNumber(count)} sessions once each. Every result came from the authority and was valid for the right subject. The memory of a cached session includes its token digest, log revisions, index entries and one activity record that has not been reported yet.`,
+        `The echo is a grpc-js client and server that exchange the recorded bytes of a validation without encoding or decoding them. In the comparison with release ${RELEASE}, each build runs its own authority and its own SDK, with all ${CLIENTS} clients in one process. ${pinning} Redis may run on any core.`,
       ],
     };
   },
 };
+
+/** Compares the CPU time of a miss when no client has a second request to send along. */
+async function compareBuilds(bench: Bench): Promise<Figure[]> {
+  const rounds = await interleave(bench, ROUNDS, {
+    "this build": await startClients(bench, {}),
+    "the release": await startClients(bench, { build: "release" }),
+  });
+  function compare(name: string, process: string, atMost: number): Figure {
+    return ratio(
+      `${name} CPU per miss with ${CLIENTS} clients, relative to release ${RELEASE}`,
+      [
+        cpuOf("this build", rounds["this build"], process),
+        cpuOf("the release", rounds["the release"], process),
+      ],
+      { atMost },
+    );
+  }
+  return [
+    compare("Authority", "server", 0.6),
+    compare("Client", "service", 0.4),
+    ...throughputFigures(rounds),
+  ];
+}
+
+/** Starts the authority and the clients of a build. Each round validates other sessions. */
+async function startClients(bench: Bench, build: BuildOptions) {
+  const [clients, perRound, warmUp] = bench.quick ? [3, 10, 0] : [CLIENTS, 100, 300];
+  const stage = await startStage(bench, {
+    name: build.build ?? "current",
+    env: LONGEST_BOUND,
+    ...build,
+  });
+  const args = [stage.address, String(warmUp + ROUNDS * perRound)];
+  const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args, ...build });
+  await service.call("renew", { clients });
+  const processes = { service: service.child.pid, ...stage.processes };
+  pinToCores({ server: processes.server }, { service: processes.service });
+  let validated = 0;
+  return async ({ isWarmUp }: { isWarmUp: boolean }) => {
+    const range = { from: validated, count: isWarmUp ? warmUp : perRound };
+    validated += range.count;
+    return await measure(processes, () => service.call("validateTogether", range));
+  };
+}

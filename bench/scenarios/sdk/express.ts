@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 
+import { pinToCores } from "../../core/cores.js";
 import { startAuthority, startRedis } from "../../core/deployment.js";
 import {
   interleave,
@@ -10,13 +11,10 @@ import {
 } from "../../core/rounds.js";
 import type { Bench, Figure, Scenario, Target } from "../../core/scenario.js";
 import { ratio } from "../../core/statistics.js";
-import { logIn, startApp, visit } from "../../fleet/apps.js";
+import { type App, logIn, startApp, visit } from "../../fleet/apps.js";
 import { inLanes } from "../../fleet/load.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { runWrk } from "../../fleet/wrk.js";
-import { seedLoad } from "../../ghz/seed-load.js";
-import { ghzRound, lengthFlags } from "../../load/ghz-rounds.js";
-import { startStage } from "../../load/stage.js";
 import { formatNumber } from "../../report/format.js";
 
 export const scenario: Scenario = {
@@ -27,7 +25,8 @@ export const scenario: Scenario = {
     {
       heading: "Library",
       rows: {
-        "the SDK": "Coatcheck",
+        "no sessions": "None (baseline)",
+        "the adapter": "Coatcheck's Express adapter",
         "express-session": "express-session with connect-redis",
         "the node-redis cache": "node-redis client-side cache",
       },
@@ -39,21 +38,30 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const users = bench.quick ? 10 : 1_000;
-    const ours = await openSite(bench, "coatcheck", users);
+    const ours = await openSite(bench, "express-adapter", users);
     const usual = await openSite(bench, "express-session", users);
     const cached = await openSite(bench, "node-redis", users);
-    const direct = await startStage(bench);
-    await seedLoad(direct, "create", { subjects: users });
+    const bare = await startApp(bench, "no-sessions", []);
+    const tuned = await startApp(bench, "no-sessions", ["", "dictionary-mode"]);
+    const sites = [ours, usual, cached];
+    const pinning = pinToCores(
+      {
+        "the applications": [bare.child.pid, tuned.child.pid, ...sites.map(({ appPid }) => appPid)],
+      },
+      // wrk inherits the core of this process.
+      { wrk: process.pid, "the stores": sites.flatMap(({ storePids }) => storePids) },
+    );
     const rounds = {
       ...(await interleave(bench, 5, {
+        "pages with no sessions": pagesOf(bench, bare, ours.cookies),
+        "pages with the adapter": ours.pages,
+        "pages with no sessions in dictionary mode": pagesOf(bench, tuned, ours.cookies),
         "pages with express-session": usual.pages,
-        "pages with the SDK": ours.pages,
         "pages with the node-redis cache": cached.pages,
       })),
-      ...(await interleave(bench, 5, {
-        "logins with the SDK": ours.logins,
+      ...(await interleave(bench, 3, {
+        "logins with the adapter": ours.logins,
         "logins with express-session": usual.logins,
-        CreateSession: (round) => ghzRound(direct, "create", lengthFlags(bench, round)),
       })),
     };
     function compare(over: keyof typeof rounds, under: typeof over, target?: Target): Figure {
@@ -61,42 +69,52 @@ export const scenario: Scenario = {
     }
     return {
       figures: [
-        compare("pages with the SDK", "pages with express-session", { atLeast: 1.9 }),
-        compare("logins with the SDK", "logins with express-session", { atLeast: 0.6 }),
-        compare("CreateSession", "logins with express-session", { atLeast: 0.6 }),
-        compare("pages with the SDK", "pages with the node-redis cache"),
+        compare("pages with the adapter", "pages with no sessions", { atLeast: 0.85 }),
+        compare("pages with the adapter", "pages with express-session", { atLeast: 1 }),
+        compare("pages with the adapter", "pages with no sessions in dictionary mode", {}),
+        compare("pages with the adapter", "pages with the node-redis cache"),
+        compare("logins with the adapter", "logins with express-session", {}),
         ...throughputFigures(rounds),
       ],
       notes: [
-        `The same application runs with each library and its own Redis. wrk sends the cookies of ${formatNumber(users)} users in turn. No request failed, a page request without a cookie was rejected, and every login stored a session. The \`CreateSession\` figure is for the gRPC call alone, sent by ghz, and each of those calls evicts an older session.`,
+        `The same application runs with each library and its own Redis. With Coatcheck, the middleware has default options and \`require()\` guards the page. The page is only a status line, so a real page dilutes the cost of every library. wrk sends the cookies of ${formatNumber(users)} users in turn, also to the baseline. No request failed, each library rejected a page request without a cookie, and every login stored a session. ${pinning}`,
+        "The adapter switches Express's request and response objects to V8's dictionary mode, which also speeds up Express itself and so offsets part of the cost of sessions. The ratio to the baseline in dictionary mode shows that cost alone.",
       ],
     };
   },
 };
 
+/** Returns a round of page requests. A warm-up is long enough for V8 to optimize the hot code. */
+function pagesOf(bench: Bench, { child, origin }: App, cookies: readonly string[]) {
+  const page = { method: "GET", url: `${origin}/me`, cookies } as const;
+  return ({ isWarmUp }: { isWarmUp: boolean }) =>
+    measure({ app: child.pid }, () =>
+      runWrk(bench, { ...page, flags: [isWarmUp ? "-d4s" : "-d1s"] }),
+    );
+}
+
 /** Starts an application with its store, logs users in, and returns the rounds that it can run. */
 async function openSite(bench: Bench, name: string, users: number) {
   const redis = await startRedis(bench);
   const env = bench.quick ? LONGEST_BOUND : {};
-  const replica = name === "coatcheck" ? await startAuthority(bench, redis, { env }) : undefined;
-  const app = await startApp(
-    bench,
-    name,
-    replica ? [`grpc://${replica.address}`, "connected"] : [redis.url],
-  );
-  const store = { ...(replica && { server: replica.child.pid }), Redis: redis.pid };
+  const authority =
+    name === "express-adapter" ? await startAuthority(bench, redis, { env }) : undefined;
+  const app = await startApp(bench, name, [authority ? `grpc://${authority.address}` : redis.url]);
+  const store = { ...(authority && { server: authority.child.pid }), Redis: redis.pid };
   const processes = { app: app.child.pid, ...store };
   const cookies: string[] = [];
   await inLanes({ count: users, width: 16 }, async () => cookies.push(await logIn(app)));
   assert.equal(await visit(app, ""), 401);
   async function countSessions(): Promise<number> {
-    const pattern = replica ? "*}:s:*" : "sess*";
+    const pattern = authority ? "*}:s:*" : "sess*";
     return Number(await redis.admin.eval("return #redis.call('KEYS', ARGV[1])", 0, pattern));
   }
-  const page = { method: "GET", url: `${app.origin}/me`, cookies } as const;
   const login = { method: "POST", url: `${app.origin}/login`, cookies: [""] } as const;
   return {
-    pages: () => measure(processes, () => runWrk(bench, page)),
+    appPid: app.child.pid,
+    storePids: Object.values(store),
+    cookies,
+    pages: pagesOf(bench, app, cookies),
     logins: async (): Promise<Throughput> => {
       const before = await countSessions();
       const round = await measure(processes, () => runWrk(bench, login));

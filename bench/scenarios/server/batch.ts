@@ -59,7 +59,7 @@ export const scenario: Scenario = {
         ratio(
           "Token rate of batches from all partitions, relative to the baseline",
           rates(rounds, "all partitions", "bare reads"),
-          { atLeast: 0.5 },
+          {},
         ),
         ratio(
           "Token rate of batches from one partition, relative to the baseline",

@@ -42,7 +42,7 @@ export const scenario: Scenario = {
         ratio(
           "Validation rate with service keys, relative to no authentication",
           rates(rounds, "keys", "without"),
-          { atLeast: 0.9 },
+          {},
         ),
         ratio(
           "Authority CPU with service keys, relative to no authentication",

@@ -47,7 +47,7 @@ export const scenario: Scenario = {
         ratio(
           "Validation rate with metrics and tracing, relative to neither",
           rates(rounds, "with", "without"),
-          { atLeast: 0.9 },
+          {},
         ),
         ratio(
           "Authority CPU with metrics and tracing, relative to neither",

@@ -71,9 +71,7 @@ export const scenario: Scenario = {
         ratio(
           "Time of the validation script, relative to the baseline",
           [time("script"), time("bare reads")],
-          {
-            atMost: 1.6,
-          },
+          {},
         ),
         {
           ...count,

@@ -1,0 +1,38 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { SessionServiceService } from "@coatcheck/proto";
+
+import { startBuilt } from "../core/built.js";
+import type { Bench } from "../core/scenario.js";
+import { type Seeded, seedSessions } from "../core/seed.js";
+import { validationOf } from "./requests.js";
+import type { Stage } from "./stage.js";
+
+/** Records a ValidateSession response of `stage`, and starts `echo-server.ts` with it. */
+export async function startEcho(bench: Bench, stage: Stage) {
+  const [session] = await seedSessions(stage.address, 1);
+  const reply = await replyBytes(stage, session);
+  const replyFile = join(bench.folder, "reply.bin");
+  writeFileSync(replyFile, reply);
+  const child = startBuilt(bench, "bench/load/echo-server.ts", { args: [replyFile] });
+  const [, address = ""] = await child.waitForLine(/^listening on (\S+)$/);
+  return { address, pid: child.pid, responseBytes: reply.length };
+}
+
+async function replyBytes({ connection }: Stage, session: Seeded | undefined): Promise<Buffer> {
+  if (session === undefined) throw new Error("No session was seeded");
+  const { path, requestSerialize } = SessionServiceService.validateSession;
+  return await new Promise((resolve, reject) => {
+    connection.sessions.makeUnaryRequest(
+      path,
+      requestSerialize,
+      (bytes) => bytes,
+      validationOf(session),
+      (error, reply) => {
+        if (reply) resolve(reply);
+        else reject(error ?? new Error("No reply"));
+      },
+    );
+  });
+}

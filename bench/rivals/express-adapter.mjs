@@ -1,0 +1,34 @@
+import { randomUUID } from "node:crypto";
+
+import { createSessionClient } from "@coatcheck/client";
+import { coatcheck } from "@coatcheck/client/express";
+import express from "express";
+
+import { serve, storeUrl } from "./serve.mjs";
+
+/* Coatcheck's Express adapter with default options and a guarded page, as in docs/sdk/web.md. */
+
+const sessions = createSessionClient({
+  target: new URL(storeUrl).host,
+  credentials: "plaintext",
+  tenantId: "acme",
+  clientName: "shop",
+  // A stall of the machine must not fail the run.
+  deadlineMs: 30_000,
+});
+const auth = coatcheck(sessions);
+
+const app = express();
+app.use(auth);
+
+app.post("/login", async (request, response) => {
+  await request.coatcheck.login({ subject: randomUUID() });
+  response.sendStatus(204);
+});
+
+app.get("/me", auth.require(), (_request, response) => {
+  response.sendStatus(200);
+});
+
+await sessions.ready();
+serve(app);
