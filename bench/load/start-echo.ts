@@ -9,8 +9,14 @@ import { type Seeded, seedSessions } from "../core/seed.js";
 import { validationOf } from "./requests.js";
 import type { Stage } from "./stage.js";
 
+interface Echo {
+  readonly address: string;
+  readonly pid: number;
+  readonly responseBytes: number;
+}
+
 /** Records a ValidateSession response of `stage`, and starts `echo-server.ts` with it. */
-export async function startEcho(bench: Bench, stage: Stage) {
+export async function startEcho(bench: Bench, stage: Stage): Promise<Echo> {
   const [session] = await seedSessions(stage.address, 1);
   const reply = await replyBytes(stage, session);
   const replyFile = join(bench.folder, "reply.bin");

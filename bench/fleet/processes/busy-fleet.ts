@@ -35,25 +35,29 @@ const calls = {
     let wrong = 0;
     const startMs = sharedMs();
     const localStartMs = performance.now();
+    function countWrong(): void {
+      wrong += 1;
+    }
     async function validate(dueMs: number): Promise<void> {
       const session = pick(sessions);
       const result = await pick(sdks).validate(session.token);
       if (result.kind === "unavailable") return;
       const interval = Math.floor(dueMs / intervalMs);
-      if (!accepts(result, session)) wrong += 1;
+      if (!accepts(result, session)) countWrong();
       else if (performance.now() - localStartMs <= dueMs + deadlineMs)
         served[interval] = (served[interval] ?? 0) + 1;
     }
     const count = (perSecond * durationMs) / 1000;
-    for (let index = 0; index < count; await sleep(1)) {
+    for (let index = 0; index < count;) {
+      await sleep(1);
       const nowMs = performance.now() - localStartMs;
       // Validations whose deadline passed while this process was busy are never issued.
       index = Math.max(index, Math.ceil(((nowMs - deadlineMs) * perSecond) / 1000));
       const due = Math.min(count, (nowMs * perSecond) / 1000);
-      for (; index < due; index += 1) void validate((index * 1000) / perSecond);
+      for (; index < due; index += 1) validate((index * 1000) / perSecond).catch(countWrong);
     }
     await sleep(deadlineMs);
-    assert(wrong === 0, `${wrong} validations of live sessions had a wrong result`);
+    assert(wrong === 0, `${wrong} validations of live sessions threw or had a wrong result`);
     return { startMs, shares: served.map((each) => (each * served.length) / count) };
   },
 };

@@ -69,13 +69,12 @@ export function coatcheck(
     useDictionaryMode(request);
     useDictionaryMode(response);
     const { method, header, onEnd } = describeRequest(request, response);
-    const form = (): unknown => request.body;
     const visit = await gate.open({
       native: request,
       method,
       ipAddress: request.ip,
       header,
-      form,
+      form: (): unknown => request.body,
       onEnd,
     });
     request[key] = { owner: request, visit };
