@@ -113,7 +113,7 @@ async function callsOf(method: string, ...instances: readonly Authority[]): Prom
   return scrapes
     .flatMap(({ text }) => parseSeries(text))
     .filter(({ name }) => name === "rpc_server_call_duration_count")
-    .filter(({ labels }) => labels["rpc_method"]?.endsWith(`/${method}`))
+    .filter(({ labels }) => labels["rpc_method"]?.endsWith(`/${method}`) === true)
     .filter(({ labels }) => labels["rpc_response_status_code"] === "OK")
     .reduce((sum, { value }) => sum + value, 0);
 }

@@ -130,7 +130,7 @@ describe("the items of a validation stream", () => {
 
     expect(await stream.ended).toBe("OK");
     const expected = await Promise.all(requests.map((one) => api.validate(one.token, one)));
-    expect(stream.results.sort((a, b) => Number(a.id) - Number(b.id))).toEqual(
+    expect(stream.results.sort((a, b) => a.id - b.id)).toEqual(
       expected.map((value, index) => ({ id: index + 1, result: { $case: "response", value } })),
     );
   });

@@ -2,6 +2,7 @@ import {
   SessionServiceService,
   type StreamValidationsRequest,
   type StreamValidationsRequest_Item,
+  type ValidateSessionRequest,
 } from "@coatcheck/proto";
 import { status as GrpcCode, type handleBidiStreamingCall } from "@grpc/grpc-js";
 
@@ -12,6 +13,7 @@ import { callerKey } from "../admission/caller-key.js";
 import { refuseUnreadable } from "../admission/readable.js";
 import type { CallEnvironment } from "../calls/call-environment.js";
 import { measureCall } from "../calls/call-meter.js";
+import type { CallTracer } from "../calls/call-tracer.js";
 import { explain } from "../calls/explain.js";
 import { endCall, type ItemCall, type ItemStream, OUTSTANDING_MAX } from "../calls/item-stream.js";
 import type { ItemStreams } from "../calls/item-streams.js";
@@ -46,6 +48,19 @@ interface Identity {
   readonly caller: Caller;
   readonly callerKey: string;
   readonly origin: AuditOrigin;
+}
+
+/** An item that has no result yet. */
+interface OpenItem {
+  readonly id: number;
+  readonly request: ValidateSessionRequest | undefined;
+  /** The caller at the time when the item arrived. */
+  readonly identity: Identity;
+  readonly arrivedAtMs: number;
+  readonly deadlineMs: number;
+  span: ReturnType<CallTracer["startSpan"]>;
+  /** The item's weight in the load, or 0 if it was not admitted. */
+  weight: number;
 }
 
 /** Creates the handler of StreamValidations. */
@@ -101,12 +116,9 @@ class ItemReader {
     this.#call.on("end", () => {
       this.#stream.finish("ok");
     });
-    void this.#calls.grants.hold(
-      () => {
-        this.#reauthenticate();
-      },
-      () => this.#stream.ended,
-    );
+    this.#calls.grants
+      .hold(this.#reauthenticate.bind(this), () => this.#stream.ended)
+      .catch(this.#fail.bind(this));
   }
 
   /** Applies a reloaded configuration to all later items. */
@@ -130,7 +142,7 @@ class ItemReader {
     }
     const arrivedAtMs = this.#calls.clock.monotonicMs();
     this.#stream.accept(message.items.length);
-    for (const item of message.items) void this.#serve(item, arrivedAtMs);
+    for (const item of message.items) this.#serve(item, arrivedAtMs);
   }
 
   /** Throws if a message violates the stream's protocol. None of its items is then processed. */
@@ -139,7 +151,7 @@ class ItemReader {
     if (this.#stream.outstanding + message.items.length > OUTSTANDING_MAX) {
       throw invalidField("items", `at most ${OUTSTANDING_MAX}, including all outstanding items`);
     }
-    for (const { id = 0 } of message.items) {
+    for (const { id } of message.items) {
       if (id <= this.#lastId) {
         throw invalidField("items.id", "greater than zero and than every earlier id on the stream");
       }
@@ -153,40 +165,68 @@ class ItemReader {
     this.#stream.finish(rpcError);
   }
 
-  /** Validates one item and queues its result. It never rejects. */
-  async #serve(item: StreamValidationsRequest_Item, arrivedAtMs: number): Promise<void> {
-    const { admission, clock, tracer, log, denied, meter } = this.#calls;
-    const { id = 0, request, timeoutMs = 0 } = item;
-    const identity = this.#identity;
+  /** Validates one item and queues its result. */
+  #serve(
+    { id, request, timeoutMs, traceparent }: StreamValidationsRequest_Item,
+    arrivedAtMs: number,
+  ): void {
     const deadlineMs = timeoutMs === 0 ? Infinity : arrivedAtMs + timeoutMs;
-    let span;
-    let weight = 0;
-    let failure: RpcError | undefined;
-    let bytes: Uint8Array;
+    const identity = this.#identity;
+    const item: OpenItem = {
+      id,
+      request,
+      identity,
+      arrivedAtMs,
+      deadlineMs,
+      span: undefined,
+      weight: 0,
+    };
     try {
-      if (request === undefined) throw invalidField("items.request", "set");
-      authorize(identity.caller, ITEM_PATH, request);
-      span = tracer?.startSpan(ITEM_PATH, item.traceparent);
-      weight = admission.enter(ITEM_PATH, request, identity.callerKey);
-      if (this.#call.cancelled || clock.monotonicMs() >= deadlineMs) {
-        throw new NotStartedError(this.#call.cancelled);
-      }
-      bytes = await (span === undefined
-        ? validateSession(this.#sessions, request, identity)
-        : span.run(() => validateSession(traced(this.#sessions), request, identity)));
+      this.#begin(item, traceparent).then(
+        (response) => {
+          this.#complete(item, response, undefined);
+        },
+        (error: unknown) => {
+          this.#reject(item, error);
+        },
+      );
     } catch (error) {
-      failure = explain(error, ITEM_PATH, log);
-      denied.noteItem(identity.origin, request, failure);
-      bytes = encodeFailure(failure);
+      this.#reject(item, error);
     }
-    if (weight > 0) admission.leave(identity.callerKey, weight);
+  }
+
+  /** Admits an item and starts its validation. Throws if the item is not admitted. */
+  #begin(item: OpenItem, traceparent: string): Promise<Buffer> {
+    const { admission, clock, tracer } = this.#calls;
+    const { request, identity } = item;
+    if (request === undefined) throw invalidField("items.request", "set");
+    authorize(identity.caller, ITEM_PATH, request);
+    item.span = tracer?.startSpan(ITEM_PATH, traceparent);
+    item.weight = admission.enter(ITEM_PATH, request, identity.callerKey);
+    if (this.#call.cancelled || clock.monotonicMs() >= item.deadlineMs) {
+      throw new NotStartedError(this.#call.cancelled);
+    }
+    return item.span === undefined
+      ? validateSession(this.#sessions, request, identity)
+      : item.span.run(() => validateSession(traced(this.#sessions), request, identity));
+  }
+
+  #reject(item: OpenItem, error: unknown): void {
+    const failure = explain(error, ITEM_PATH, this.#calls.log);
+    this.#calls.denied.noteItem(item.identity.origin, item.request, failure);
+    this.#complete(item, encodeFailure(failure), failure);
+  }
+
+  #complete(item: OpenItem, bytes: Uint8Array, failure: RpcError | undefined): void {
+    const { admission, clock, meter } = this.#calls;
+    if (item.weight > 0) admission.leave(item.identity.callerKey, item.weight);
     const nowMs = clock.monotonicMs();
     // As for a unary call, record CANCELLED if the client has stopped waiting.
-    const isAbandoned = this.#call.cancelled || nowMs >= deadlineMs;
+    const isAbandoned = this.#call.cancelled || nowMs >= item.deadlineMs;
     const code = isAbandoned ? GrpcCode.CANCELLED : (failure?.code ?? GrpcCode.OK);
     const reason = failure?.reason;
-    meter.finished({ method: ITEM_METHOD, durationMs: nowMs - arrivedAtMs, code, reason });
-    span?.end(code, reason);
-    this.#stream.send({ id, isFailure: failure !== undefined, bytes });
+    meter.finished({ method: ITEM_METHOD, durationMs: nowMs - item.arrivedAtMs, code, reason });
+    item.span?.end(code, reason);
+    this.#stream.send({ id: item.id, isFailure: failure !== undefined, bytes });
   }
 }
