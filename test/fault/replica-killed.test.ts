@@ -37,7 +37,7 @@ describe("two replicas behind one target", () => {
     const answered = { valid: 0, other: [] as string[] };
     let stopping = false;
     // No cache, so that each validation goes to one of the two. The stream moves as it is replaced.
-    const load = Array.from({ length: 16 }, async (_none, worker) => {
+    const load = Array.from({ length: SESSIONS }, async (_none, worker) => {
       for (let turn = worker; !stopping; turn += 1) {
         const answer = await service.validate(tokens[turn % SESSIONS]);
         if (answer.kind === "valid") answered.valid += 1;

@@ -111,7 +111,7 @@ describe("streamed validations of the SDK", () => {
 describe("a rotated service key (P-115)", () => {
   it("fails no validation when the authority drops the key of the open stream", async () => {
     let key = newServiceKey();
-    function callers(): string {
+    function callers(): object {
       return callersSection([{ name: "web", roles: ["validator"], tenants: ["acme"], key }]);
     }
     const file = new ConfigurationOnDisk(callers());

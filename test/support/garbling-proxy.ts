@@ -11,7 +11,6 @@ import {
   type MethodDefinition,
   Server,
   ServerCredentials,
-  type ServerWritableStream,
   type ServiceDefinition,
   type UntypedHandleCall,
   type UntypedServiceImplementation,
@@ -106,7 +105,8 @@ export class GarblingProxy {
   #bothWays(path: string): handleBidiStreamingCall<Buffer, Buffer> {
     return (call) => {
       const stream = this.#client.makeBidiStreamRequest(path, same, same);
-      call.pipe(stream);
+      call.on("data", (message: Buffer) => stream.write(message));
+      call.on("end", () => stream.end());
       this.#relay(path, stream, call);
     };
   }
@@ -114,7 +114,7 @@ export class GarblingProxy {
   #relay(
     path: string,
     stream: ClientReadableStream<Buffer>,
-    call: Pick<ServerWritableStream<Buffer, Buffer>, "write" | "end"> & EventEmitter,
+    call: EventEmitter & { write(message: Buffer): boolean; end(): unknown },
   ): void {
     stream.on("data", (message: Buffer) => call.write(this.#garble(path, message)));
     stream.on("error", (error) => call.emit("error", error));

@@ -43,7 +43,7 @@ export async function createBench(
   const clock = new ManualClock();
   const client = createSessionClient({
     target: "",
-    tenantId: "acme",
+    ...(options.tenantIds === undefined ? { tenantId: "acme" } : {}),
     clientName: "test",
     clock,
     transport,

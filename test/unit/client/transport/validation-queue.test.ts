@@ -294,7 +294,7 @@ describe("a stream is replaced (P-115)", () => {
 
   it("well before it has sent 1 MB, in messages that any authority accepts", async () => {
     const tenantIds = Array.from({ length: 64 }, (_, index) => String(index).padEnd(128, "t"));
-    const { client, channel, pass } = await start({ tenantId: undefined, tenantIds });
+    const { client, channel, pass } = await start({ tenantIds });
     channel.onCall = (call) => setImmediate(call.respond.bind(call));
     const results = Array.from({ length: 80 }, (_, at) => client.validateAnyTenant(tokenIn(0, at)));
     for (let turn = 0; turn < 12; turn += 1) await pass();

@@ -55,7 +55,7 @@ describe("concurrent misses on a custom transport with validateBatch", () => {
   });
 
   it("are sent singly if they accept any tenant", async () => {
-    const { client, clock, transport } = await start({ tenantId: undefined, tenantIds: "*" });
+    const { client, clock, transport } = await start({ tenantIds: "*" });
     const answers = [0, 1].map((index) => client.validateAnyTenant(tokenIn(0, index)));
     await clock.advanceAsync(0);
     expect(transport.validations).toHaveLength(answers.length);
