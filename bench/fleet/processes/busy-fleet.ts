@@ -15,6 +15,8 @@ interface Load {
   readonly durationMs: number;
   /** Counts from the time at which a validation is due, not from when it is issued. */
   readonly deadlineMs: number;
+  /** A validation that cannot be issued this soon after it is due is skipped, and is not served. */
+  readonly lateMaxMs: number;
   readonly intervalMs: number;
 }
 
@@ -30,7 +32,7 @@ function pick<Item>(items: readonly Item[]): Item {
 
 const calls = {
   /** Returns, for each interval, the share of the validations due in it that were served. */
-  async offer({ sessions, perSecond, durationMs, deadlineMs, intervalMs }: Load) {
+  async offer({ sessions, perSecond, durationMs, deadlineMs, lateMaxMs, intervalMs }: Load) {
     const served = new Array<number>(durationMs / intervalMs).fill(0);
     let wrong = 0;
     const startMs = sharedMs();
@@ -51,8 +53,8 @@ const calls = {
     for (let index = 0; index < count;) {
       await sleep(1);
       const nowMs = performance.now() - localStartMs;
-      // Validations whose deadline passed while this process was busy are never issued.
-      index = Math.max(index, Math.ceil(((nowMs - deadlineMs) * perSecond) / 1000));
+      // Issuing a long backlog at once would block the event loop and create the next backlog.
+      index = Math.max(index, Math.ceil(((nowMs - lateMaxMs) * perSecond) / 1000));
       const due = Math.min(count, (nowMs * perSecond) / 1000);
       for (; index < due; index += 1) validate((index * 1000) / perSecond).catch(countWrong);
     }
