@@ -279,6 +279,17 @@ function describeLimits(test: ContractCase): void {
       });
     });
 
+    test("a session revoked with its client does not count towards the limit, even behind a live one", async (world) => {
+      const policy = { maxSessionsPerSubject: 2 };
+      const live = await world.create({ policy, clientId: "web" });
+      await world.at(1_000);
+      await world.create({ policy, clientId: "app" });
+      await world.revokeTenant({ clientId: "app" });
+
+      expect(await world.create({ policy })).toMatchObject({ evicted: [] });
+      expect(await world.outcome(live)).toBe("valid");
+    });
+
     test("a recoverable expired session does not count towards the limit and is not evicted", async (world) => {
       const policy = {
         idleTimeoutMs: 1_000,
