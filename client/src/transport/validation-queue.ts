@@ -136,7 +136,10 @@ export class ValidationQueue {
     this.#expiry?.cancel();
     this.#expiryAtMs = atMs;
     // The stream's call keeps the process alive.
-    this.#expiry = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), this.#expire);
+    this.#expiry = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), () => {
+      // Timers run before I/O. In a busy process, the results may have arrived but still be unread.
+      setImmediate(this.#expire);
+    });
   }
 
   readonly #expire = (): void => {

@@ -1,41 +1,25 @@
-import {
-  SessionAuthorityError,
-  toSessionAuthorityError,
-  type FailureReason,
-} from "../base/errors.js";
-import type { Arrival } from "./single-flight.js";
-
-/** The outcome of one request: a response that still has to be checked, or an error. */
-type FlightOutcome =
-  | { readonly kind: "answered"; readonly arrival: Arrival }
-  | { readonly kind: "failed"; readonly error: SessionAuthorityError };
+import { SessionAuthorityError, type FailureReason } from "../base/errors.js";
+import type { FlightOutcome } from "./single-flight.js";
 
 /**
- * Waits for a response until this caller's signal aborts. The shared request itself is not
+ * Waits for an outcome until this caller's signal aborts. The shared request itself is not
  * cancelled.
  */
-export async function settled(
-  arrival: Promise<Arrival>,
-  signal: AbortSignal | undefined,
+export async function unlessAborted(
+  outcome: Promise<FlightOutcome>,
+  signal: AbortSignal,
 ): Promise<FlightOutcome> {
-  return await new Promise((resolve) => {
-    function finish(outcome: FlightOutcome): void {
-      signal?.removeEventListener("abort", giveUp);
-      resolve(outcome);
+  return await new Promise((resolve, reject) => {
+    function finish(result: FlightOutcome): void {
+      signal.removeEventListener("abort", giveUp);
+      resolve(result);
     }
     function giveUp(): void {
-      finish({ kind: "failed", error: givenUp() });
+      finish({ error: givenUp() });
     }
-    arrival.then(
-      (value) => {
-        finish({ kind: "answered", arrival: value });
-      },
-      (thrown: unknown) => {
-        finish({ kind: "failed", error: toSessionAuthorityError(thrown) });
-      },
-    );
-    if (signal?.aborted === true) giveUp();
-    else signal?.addEventListener("abort", giveUp);
+    outcome.then(finish, reject);
+    if (signal.aborted) giveUp();
+    else signal.addEventListener("abort", giveUp);
   });
 }
 

@@ -1,3 +1,4 @@
+import type { SessionAuthorityError } from "../base/errors.js";
 import type { ValidationReply } from "../base/session.js";
 import type { PendingValidation } from "../cache/verdict.js";
 
@@ -14,13 +15,16 @@ export interface Arrival {
   readonly reply: ValidationReply;
 }
 
+/** The outcome of one request: a response that still has to be checked, or an error. */
+export type FlightOutcome = Arrival | { readonly error: SessionAuthorityError };
+
 /** A validation in flight, which other callers with the same token may join. */
 export interface Flight {
   readonly sending: Sending;
   /** True if the request counts as activity. If not, callers report their activity separately. */
   readonly touch: boolean;
-  /** Rejects with a `SessionAuthorityError`. */
-  readonly arrival: Promise<Arrival>;
+  /** Never rejects, because under overload an exception for each failure would be costly. */
+  readonly outcome: Promise<FlightOutcome>;
 }
 
 /**

@@ -17,9 +17,15 @@ import { traceMiss } from "../tracing/spans.js";
 import type { ValidateCall, Transport } from "../transport/transport.js";
 import { validationSender, type SendValidation } from "../transport/validation-sender.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
-import { settled, tooManyCalls, unusableAnswers } from "./flight-outcome.js";
+import { tooManyCalls, unlessAborted, unusableAnswers } from "./flight-outcome.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
-import { SingleFlight, type Arrival, type Flight, type Sending } from "./single-flight.js";
+import {
+  SingleFlight,
+  type Arrival,
+  type Flight,
+  type FlightOutcome,
+  type Sending,
+} from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
 import type { TouchReporter } from "./touch-reporter.js";
 import type { ValidateOptions } from "./validate-options.js";
@@ -192,9 +198,10 @@ export class Validator {
       if (refusal !== undefined) return this.#unanswered(asked, refusal);
       const flight = this.#board(asked, key);
       if (flight === undefined) return this.#unanswered(asked, this.#tooManyCalls);
-      const outcome = await settled(flight.arrival, asked.signal);
-      if (outcome.kind === "failed") return this.#unanswered(asked, outcome.error);
-      const answer = this.#judge(asked, flight, outcome.arrival);
+      const { signal } = asked;
+      const outcome = await (signal ? unlessAborted(flight.outcome, signal) : flight.outcome);
+      if ("error" in outcome) return this.#unanswered(asked, outcome.error);
+      const answer = this.#judge(asked, flight, outcome);
       if (answer !== "ask-again") return answer;
       if (requests >= REQUESTS_MAX) return this.#unanswered(asked, unusableAnswers(requests));
     }
@@ -254,34 +261,42 @@ export class Validator {
     const sending: Sending = { key, request: undefined };
     // A call with conditions counts as activity only after the conditions have passed.
     const touch = asked.touch && asked.conditions === undefined;
-    const flight = { sending, touch, arrival: this.#fly(asked, sending, touch) };
+    const flight = { sending, touch, outcome: this.#fly(asked, sending, touch) };
     this.#flights.add(flight);
     return flight;
   }
 
-  async #fly(asked: ValidationInput, sending: Sending, touch: boolean): Promise<Arrival> {
+  #fly(asked: ValidationInput, sending: Sending, touch: boolean): Promise<FlightOutcome> {
     const { cache, options, watch } = this.#parts;
     const { tenantId = "", token, minRevision } = asked;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;
     this.#flights.started();
-    try {
-      const answer = await this.#send({
-        call: { tenantId, anyTenant, token, followed: nameOf(asked), touch, minRevision },
-        partition: partitionOf(asked.sessionId),
-        deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2),
-        onSend: () => {
-          sending.request = cache.ask(asked.sessionId, instantOf(this.#clock));
-        },
-        // The caller has given up, but the response can still serve the next one from the cache.
-        onLate: (late) => this.#arrive(asked, sending, late),
-      });
-      return this.#arrive(asked, sending, answer);
-    } catch (thrown) {
-      this.#held.note(sending.key, toSessionAuthorityError(thrown));
-      throw thrown;
-    } finally {
-      this.#flights.ended(sending);
-    }
+    return this.#send({
+      call: { tenantId, anyTenant, token, followed: nameOf(asked), touch, minRevision },
+      partition: partitionOf(asked.sessionId),
+      deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2),
+      onSend: () => {
+        sending.request = cache.ask(asked.sessionId, instantOf(this.#clock));
+      },
+      // The caller has given up, but the response can still serve the next one from the cache.
+      onLate: (late) => this.#arrive(asked, sending, late),
+    }).then(
+      (answer) => {
+        this.#flights.ended(sending);
+        try {
+          return this.#arrive(asked, sending, answer);
+        } catch (thrown) {
+          // A custom transport can return anything.
+          return { error: toSessionAuthorityError(thrown) };
+        }
+      },
+      (thrown: unknown) => {
+        const error = toSessionAuthorityError(thrown);
+        this.#flights.ended(sending);
+        this.#held.note(sending.key, error);
+        return { error };
+      },
+    );
   }
 
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
