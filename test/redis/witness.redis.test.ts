@@ -150,6 +150,16 @@ describe("a replica that has not followed the log", () => {
     expect(await world.head()).toEqual(head);
   });
 
+  it("opens none after its own pause, although a write is the first call", async () => {
+    const { url } = await startServer();
+    const { world } = await startReplica(url, `t${randomBase62(10)}:`, { pubSub: false });
+    const head = await revokeTimes(world, 2);
+
+    await world.elapse(6_000);
+
+    expect((await revokeTimes(world, 1)).generation).toBe(head.generation);
+  });
+
   it("opens one generation together with all that start at once", async () => {
     const { url } = await startServer();
     const namespace = `t${randomBase62(10)}:`;

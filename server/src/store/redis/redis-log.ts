@@ -11,6 +11,7 @@ import { recallEvents } from "./failover/recall-events.js";
 import type { HistoryReport } from "./link/history-report.js";
 import type { RedisConnections } from "./link/redis-connections.js";
 import type { RedisLink } from "./link/redis-link.js";
+import { PauseGate } from "./pause-gate.js";
 import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.js";
 
 /** The partition that stores the deployment id. */
@@ -74,6 +75,7 @@ export class RedisLog implements RevocationLog {
   /** The partitions whose recent events have been loaded for replay, or are being loaded. */
   readonly #recalled = new Set<number>();
   readonly #listeners = new NotificationListeners();
+  readonly #pauses: PauseGate;
   #deploymentId = randomBase62(22);
   #isNamed = false;
   #revoking = 0;
@@ -85,6 +87,17 @@ export class RedisLog implements RevocationLog {
     this.#report = report;
     this.#pubSub = pubSub;
     this.#servedAtMs = Array<number>(PARTITION_COUNT).fill(clock.monotonicMs());
+    this.#pauses = new PauseGate({
+      clock,
+      pauseMs: leaseMaxMs,
+      requestPull: this.notify.bind(this),
+    });
+    for (const link of [connections.calls, connections.revocations]) {
+      // Without a listener, nothing pulls regularly, and a long gap between pulls is normal.
+      link.holdWith((partition) =>
+        this.#listeners.isEmpty ? undefined : this.#pauses.hold(partition),
+      );
+    }
     connections.calls.openWith(async (partition) => {
       await this.#pull(connections.calls, { partition, from: undefined, limit: 1 });
     });
@@ -117,11 +130,15 @@ export class RedisLog implements RevocationLog {
 
   async pull(partition: number, from: Revision | undefined, limit: number): Promise<PullResult> {
     const { revocations } = this.#connections;
-    await revocations.ready(partition);
-    const result = await this.#pull(revocations, { partition, from, limit });
-    this.#openForCalls(partition);
-    this.#recall(partition);
-    return result;
+    try {
+      await revocations.ready(partition);
+      const result = await this.#pull(revocations, { partition, from, limit });
+      this.#openForCalls(partition);
+      this.#recall(partition);
+      return result;
+    } finally {
+      this.#pauses.notePull(partition);
+    }
   }
 
   async pullHistory(

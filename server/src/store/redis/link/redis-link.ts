@@ -112,6 +112,7 @@ export class RedisLink {
   readonly #openedAfter: (number | undefined)[] = [];
   readonly #opening = new Map<number, Promise<void>>();
   #openPartition: ((partition: number) => Promise<void>) | undefined;
+  #hold: ((partition: number) => Promise<void> | undefined) | undefined;
   readonly #meter: LinkOptions["meter"];
   readonly #state: ConnectionState;
   readonly #moves: ClusterMoves;
@@ -166,6 +167,11 @@ export class RedisLink {
     this.#openPartition = openPartition;
   }
 
+  /** Sets the function that can delay a call. It returns undefined if the call may run now. */
+  holdWith(hold: (partition: number) => Promise<void> | undefined): void {
+    this.#hold = hold;
+  }
+
   /** Returns the command fields that make a script write an audit entry. */
   auditArgument(origin: AuditOrigin | undefined, reasonAdmin = ""): object {
     return origin === undefined
@@ -203,6 +209,8 @@ export class RedisLink {
     if (activeTraces().length > 0) {
       return await traceScript(name, call, () => this.run(name, call, onRefusal));
     }
+    const held = this.#hold?.(call.partition);
+    if (held !== undefined) await held;
     for (let attempt = 1; ; attempt += 1) {
       // Loop, because the partition may have been closed again before this call resumes.
       while (!this.isOpen(call.partition)) await this.ready(call.partition);
