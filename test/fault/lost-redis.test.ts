@@ -140,7 +140,9 @@ describe.each([
     const service = open(await target(), { cacheEntriesMax: 0 });
     await service.ready();
     await expectNoFailures(service);
-    const accepted = (): number => failing.fromSdk.acceptedCount + other.fromSdk.acceptedCount;
+    function accepted(): number {
+      return failing.fromSdk.acceptedCount + other.fromSdk.acceptedCount;
+    }
     for (const { toRedis } of [failing, other]) toRedis.cut();
     await storeCheckReturns("NOT_SERVING", failing, other);
     const [before, sinceMs] = [accepted(), performance.now()];

@@ -115,14 +115,18 @@ async function observe(site: Site, target: string, inject: () => void) {
       return await openSdk(target, options);
     }),
   );
-  const accepted = (): number => failing.fromSdks.acceptedCount + healthy.fromSdks.acceptedCount;
+  function accepted(): number {
+    return failing.fromSdks.acceptedCount + healthy.fromSdks.acceptedCount;
+  }
   const failedAtMs: number[] = [];
   const calls: Promise<unknown>[] = [];
   try {
     await eventually(() => sdks.every((sdk) => sdk.status().isStreaming));
     await Promise.allSettled(sdks.flatMap((sdk) => makeCalls(sdk, sessions)));
     const [acceptedBefore, startMs] = [accepted(), performance.now()];
-    const sinceMs = (): number => performance.now() - startMs;
+    function sinceMs(): number {
+      return performance.now() - startMs;
+    }
     let leftAtMs = durationMs;
     let backgroundFailures = countBackgroundFailures(sdks);
     inject();

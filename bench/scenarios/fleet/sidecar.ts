@@ -53,7 +53,9 @@ async function startFleet(bench: Bench, redis: { url: string }, limit: number | 
       return sdk;
     }),
   );
-  const streaming = (): number => sdks.filter((sdk) => sdk.status().isStreaming).length;
+  function streaming(): number {
+    return sdks.filter((sdk) => sdk.status().isStreaming).length;
+  }
   const untilMs = performance.now() + SETTLE_MS;
   do await sleep(200);
   while (streaming() + warned.size < SDKS && performance.now() < untilMs);

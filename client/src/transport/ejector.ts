@@ -165,20 +165,19 @@ export class Ejector<Client extends Dialled & Probed> {
     const { channel, clock, randomness } = this.#options;
     this.#restoreTimer?.cancel();
     this.#restoreTimer = clock.setTimer(delayMs * (0.5 + randomness.fraction() / 2), () => {
-      void this.#restore()
-        .catch(() => false)
-        .then((isRestored) => {
-          if (isRestored || this.#isClosed || channel.client !== this.#single) return;
-          this.#restoreAfter(Math.min(RESTORE_MAX_MS, 2 * delayMs));
-        });
+      const retryIfEjecting = (): void => {
+        if (this.#isClosed || channel.client !== this.#single) return;
+        this.#restoreAfter(Math.min(RESTORE_MAX_MS, 2 * delayMs));
+      };
+      this.#restore().then(retryIfEjecting, retryIfEjecting);
     });
   }
 
-  async #restore(): Promise<boolean> {
+  async #restore(): Promise<void> {
     const candidate = this.#track(this.#options.openAll);
     candidate.getChannel().getConnectivityState(true);
     await this.#sleep(HANDSHAKES_MS);
-    return await this.#adoptIf(candidate, ({ failing }) => failing.length === 0);
+    await this.#adoptIf(candidate, ({ failing }) => failing.length === 0);
   }
 
   /** Returns to all addresses if the single connection closes, because its address may be gone. */

@@ -108,10 +108,11 @@ export async function awaitMove(
     const waitMs = Math.min(MOVE_WAIT_MAX_MS, (endsAtMs - clock.monotonicMs()) / 2);
     await new Promise<void>((resolve) => {
       const timer = clock.setTimer(Math.max(0, waitMs), resolve, "keeps-alive");
-      void search.then(() => {
+      function stopWaiting(): void {
         timer.cancel();
         resolve();
-      });
+      }
+      search.then(stopWaiting, stopWaiting);
     });
   }
   return ejector.hasJustMoved;

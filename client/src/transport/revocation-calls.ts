@@ -4,13 +4,13 @@ import type { ServiceError } from "@grpc/grpc-js";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
 import { detached } from "../tracing/spans.js";
+import { awaitMove, type Ejection, isStoreFailure } from "./retry.js";
 import {
   fromSyncResponse,
   fromWatchResponse,
   toSyncRequest,
   toWatchRequest,
 } from "./revocation-messages.js";
-import { awaitMove, type Ejection, isStoreFailure } from "./retry.js";
 import type { SyncCall, WatchCall, WatchListener, WatchStream } from "./transport.js";
 import { callOnce, type CallParts, toCallError } from "./unary-call.js";
 
@@ -81,19 +81,21 @@ export function openWatch(
     if (isOver) return;
     isOver = true;
     stream.cancel();
+    function report(): void {
+      if (!isCancelled) listener.onEnd(error);
+    }
     const search = isStoreFailure(error) ? ejector.suspect() : undefined;
     // Report the end after the search, so that the next stream goes to the instance that it found.
-    if (search === undefined) listener.onEnd(error);
-    else
-      void search.then(() => {
-        if (!isCancelled) listener.onEnd(error);
-      });
+    if (search === undefined) report();
+    else search.then(report, report);
   }
   stream.on("data", (response: WatchRevocationsResponse) => {
     if (isOver) return;
     try {
       const message = fromWatchResponse(response);
-      if (message?.kind === "progress" && message.ranges.length === 0) void ejector.suspect();
+      if (message?.kind === "progress" && message.ranges.length === 0) {
+        ejector.suspect()?.catch(() => undefined);
+      }
       if (message !== undefined) listener.onMessage(message);
     } catch (thrown) {
       end(toSessionAuthorityError(thrown));
