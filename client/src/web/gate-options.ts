@@ -158,7 +158,7 @@ export function readGateOptions<Native>(given: GateOptions<Native>): GateOptions
     binding: callback(),
     whenUnavailable: oneOf({ refuse: true, continue: true }),
     logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
-    clock: withMethods<Clock>("a Clock", ["monotonicMs", "wallMs"]),
+    clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
   });
 }
 

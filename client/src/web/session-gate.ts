@@ -1,4 +1,4 @@
-import { systemClock } from "../base/clock.js";
+import { type Clock, systemClock } from "../base/clock.js";
 import { withMethods } from "../options/kinds.js";
 import { readArgument } from "../options/read-options.js";
 import type { SessionClient } from "../session-client.js";
@@ -53,7 +53,8 @@ export class SessionGate<Native> {
     const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
     this.#sessions = readArgument(sessions, "sessions", client);
     const options = readGateOptions(given);
-    const { clock = systemClock, csrf, rotation } = options;
+    const { csrf, rotation } = options;
+    const clock = withWallClock(options.clock ?? systemClock);
     this.#parts = {
       options,
       clock,
@@ -86,6 +87,12 @@ export class SessionGate<Native> {
       },
     };
   }
+}
+
+/** The option `clock` accepts an object that has only `monotonicMs`. */
+function withWallClock(clock: Clock): Clock {
+  if (typeof Reflect.get(clock, "wallMs") === "function") return clock;
+  return { ...systemClock, monotonicMs: () => clock.monotonicMs() };
 }
 
 /** True if a request may proceed without another validation. `rule` must come from `readRule`. */
