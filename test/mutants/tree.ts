@@ -19,6 +19,7 @@ const COPIED = [
   ...WORKSPACES,
   "bench",
   "demo",
+  "docs",
   "examples",
   "fixtures",
   "scripts",
