@@ -131,6 +131,9 @@ export class Backpressure {
       }
       limit.open[kind] -= 1;
       this.#outstanding -= slots;
+      // A stream that has waited is in V8's old generation. Its listeners would keep the rest of
+      // the call alive until a full garbage collection.
+      stream.removeAllListeners().on("error", ignore);
     });
     if (kind === "budgeted") this.budget.use(limit);
     const isFlood = this.#outstanding >= FLOOD_CALLS;

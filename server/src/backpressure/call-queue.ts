@@ -77,7 +77,11 @@ export class CallQueue {
     this.#size -= 1;
     this.#waiting.delete(callerKey);
     if (calls.length > 1) this.#waiting.set(callerKey, calls);
-    return calls.shift();
+    const { head } = calls;
+    // `shift` leaves the node linked. One dead node in V8's old generation would then keep every
+    // later call alive until a full garbage collection.
+    if (head !== undefined) calls.removeNode(head);
+    return head?.value;
   }
 
   #schedule(): void {

@@ -43,6 +43,12 @@ const CALLER_FRACTION = 0.75;
 /** The factor by which the budget grows after a sample with less than half the target delay. */
 const GROWTH = 1.2;
 
+/**
+ * The most by which a consumer's slots grow after such a sample. Every consumer is offered the
+ * unused part of the budget, so a sudden rise would let many of them flood the instance together.
+ */
+const SLOTS_GROWTH = 1.4;
+
 /** A consumer's demand is this multiple of its use, which lets a limited consumer grow. */
 const HEADROOM = 2;
 
@@ -107,17 +113,18 @@ export class ConcurrencyBudget {
       else outstanding += consumer.outstanding;
     }
     const isLate = delayRatio > 1;
+    const isCalm = delayRatio < 0.5;
     if (isLate && this.#wasLate) {
       this.#size = Math.min(this.#size, Math.max(BUDGET_MIN, outstanding / delayRatio));
-    } else if (delayRatio < 0.5) {
+    } else if (isCalm) {
       this.#size = Math.min(this.#max, this.#size * GROWTH);
     }
     this.#wasLate = isLate;
-    this.divide();
+    this.divide(isCalm);
   }
 
   /** Divides the budget according to what the consumers have in progress now. */
-  divide(): void {
+  divide(mayRaise = false): void {
     if (!this.#isEnabled) return;
     const demands = new Map<string, number[]>();
     for (const { callerKey, outstanding } of this.#active.keys()) {
@@ -128,10 +135,16 @@ export class ConcurrencyBudget {
     const totals = [...demands.values()].map((each) => Math.min(this.#callerMax, sum(each)));
     const perCaller = Math.min(this.#callerMax, fairShare(this.#size, totals));
     this.#newcomerSlots = toSlots(perCaller);
-    this.#slots = new Map();
+    // A caller that is briefly idle stays listed, so that its slots still rise only gradually.
+    for (const [caller, slots] of this.#slots) {
+      if (slots >= this.#newcomerSlots) this.#slots.delete(caller);
+      else if (!demands.has(caller)) demands.set(caller, []);
+    }
     this.#throttled = 0;
     for (const [caller, each] of demands) {
-      const slots = toSlots(fairShare(perCaller, each));
+      const before = this.#slots.get(caller) ?? Infinity;
+      const most = mayRaise ? Math.ceil(before * SLOTS_GROWTH) : before;
+      const slots = Math.min(most, toSlots(fairShare(perCaller, each)));
       this.#slots.set(caller, slots);
       this.#throttled += each.filter((demand) => demand > slots).length;
     }
