@@ -1,7 +1,7 @@
 // Many SDK clients with default options, and an open-loop generator that validates through them.
 
 import assert from "node:assert/strict";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 
 import { sharedMs } from "../../../fixtures/service-fleet.js";
 import { createService } from "../../../fixtures/services.js";
@@ -19,6 +19,9 @@ interface Load {
   readonly lateMaxMs: number;
   readonly intervalMs: number;
 }
+
+/** Issuing a whole backlog at once would block the event loop, unlike requests from sockets. */
+const ISSUED_PER_TURN_MAX = 500;
 
 const [address = "", size] = process.argv.slice(2);
 const sdks = Array.from({ length: Number(size) }, () =>
@@ -50,13 +53,13 @@ const calls = {
         served[interval] = (served[interval] ?? 0) + 1;
     }
     const count = (perSecond * durationMs) / 1000;
-    for (let index = 0; index < count;) {
-      await sleep(1);
+    for (let index = 0, due = 0; index < count;) {
+      await (index < due ? nextTurn() : sleep(1));
       const nowMs = performance.now() - localStartMs;
-      // Issuing a long backlog at once would block the event loop and create the next backlog.
       index = Math.max(index, Math.ceil(((nowMs - lateMaxMs) * perSecond) / 1000));
-      const due = Math.min(count, (nowMs * perSecond) / 1000);
-      for (; index < due; index += 1) validate((index * 1000) / perSecond).catch(countWrong);
+      due = Math.min(count, (nowMs * perSecond) / 1000);
+      const end = Math.min(due, index + ISSUED_PER_TURN_MAX);
+      for (; index < end; index += 1) validate((index * 1000) / perSecond).catch(countWrong);
     }
     await sleep(deadlineMs);
     assert(wrong === 0, `${wrong} validations of live sessions threw or had a wrong result`);

@@ -30,7 +30,7 @@ const QUICK = {
 };
 /** The SDK's default `deadlineMs`. */
 const DEADLINE_MS = 1_000;
-const LATE_MAX_MS = 100;
+const LATE_MAX_MS = 500;
 const INTERVAL_MS = 250;
 const SERVED_MIN = 0.95;
 
