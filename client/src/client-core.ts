@@ -73,7 +73,7 @@ export class ClientCore {
     });
     const parts = { transport: this.#transport, cache: this.#cache, counters: this.#counters };
     const reporting = { ...parts, clock, flushMs: options.touchFlushMs, deadlineMs };
-    this.#touches = new TouchReporter({ ...reporting, usesMax: options.touchesMax });
+    this.#touches = new TouchReporter({ ...reporting, randomness, usesMax: options.touchesMax });
     this.#refusals = new TenantRefusals(reporting);
     this.#ends = this.#createEnds();
     this.validator = new Validator({

@@ -8,6 +8,7 @@ import {
   type Instant,
   type MovingInstant,
 } from "../base/instant.js";
+import type { Randomness } from "../base/random.js";
 import { retryAfterMsOf } from "../base/retry-after.js";
 import type { Session } from "../base/session.js";
 import { toHexDigest } from "../base/token.js";
@@ -17,11 +18,18 @@ import type { ValidationCounters } from "./validation-counters.js";
 
 const USES_PER_CALL_MAX = 1_000;
 
+/**
+ * The fraction by which the first report may come early. Clients that start together would
+ * otherwise send all their reports at the same moments.
+ */
+const FIRST_FLUSH_JITTER = 0.9;
+
 /** The reporter's dependencies and settings. */
 interface TouchReporterOptions {
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly clock: Clock;
+  readonly randomness: Randomness;
   readonly counters: ValidationCounters;
   readonly flushMs: number;
   readonly deadlineMs: number;
@@ -49,6 +57,7 @@ export class TouchReporter {
   readonly #options: TouchReporterOptions;
   #waiting = new Map<string, Use>();
   #timer: Timer | undefined;
+  #nextDelayMs: number;
   /** The end of the retry delay that the authority requested, on the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
   readonly #flushing = new Set<Promise<void>>();
@@ -56,6 +65,7 @@ export class TouchReporter {
 
   constructor(options: TouchReporterOptions) {
     this.#options = options;
+    this.#nextDelayMs = options.flushMs * (1 - FIRST_FLUSH_JITTER * options.randomness.fraction());
   }
 
   /** Records activity. The session id is stored, so it must not be a slice of a token. */
@@ -68,9 +78,7 @@ export class TouchReporter {
     }
     this.#waiting.set(sessionId, { tenantId, digest, at: copyInstant(at) });
     this.#dropOldest();
-    this.#timer ??= this.#options.clock.setTimer(this.#options.flushMs, () => {
-      this.flushSoon();
-    });
+    this.#flushLater();
   }
 
   /**
@@ -161,9 +169,15 @@ export class TouchReporter {
     }
     this.#waiting.set(sessionId, use);
     this.#dropOldest();
-    this.#timer ??= this.#options.clock.setTimer(this.#options.flushMs, () => {
+    this.#flushLater();
+  }
+
+  #flushLater(): void {
+    if (this.#timer !== undefined) return;
+    this.#timer = this.#options.clock.setTimer(this.#nextDelayMs, () => {
       this.flushSoon();
     });
+    this.#nextDelayMs = this.#options.flushMs;
   }
 
   #dropOldest(): void {
