@@ -77,6 +77,12 @@ export const OWN_CHANNEL: ChannelOptions = {
   "grpc.use_local_subchannel_pool": 1,
 };
 
+/**
+ * HTTP/2's default flow-control window of 64 KiB admits about 200 validation results per round trip,
+ * or per turn of a busy event loop.
+ */
+export const WIDE_WINDOW: ChannelOptions = { "grpc-node.flow_control_window": 1024 * 1024 };
+
 /** The options of a channel with one connection of its own. */
 export const SINGLE_CHANNEL: ChannelOptions = { ...OWN_CHANNEL, "grpc.service_config": PICK_FIRST };
 

@@ -12,6 +12,7 @@ import {
   SHARED_CHANNEL,
   SINGLE_CHANNEL,
   toChannelCredentials,
+  WIDE_WINDOW,
   withServiceKey,
 } from "./channel-options.js";
 import { DialBudget, Ejector } from "./ejector.js";
@@ -69,6 +70,8 @@ interface Route<Client> extends Pick<
   readonly target?: string;
   /** True if the first connections may be shared with other clients in this process. */
   readonly isShared?: boolean;
+  /** Channel options in addition to the common ones. */
+  readonly extra?: ClientOptions;
   readonly onMoved?: () => void;
   readonly Class: ClientClass<Client>;
 }
@@ -78,7 +81,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
   const { target, watchTarget, tracer } = options;
   const factory = new RouteFactory(options);
   const Class = SessionServiceClient;
-  const calls = factory.open({ Class, isShared: true });
+  const calls = factory.open({ Class, isShared: true, extra: WIDE_WINDOW });
   const watch = factory.open({
     Class,
     target: watchTarget,
@@ -148,13 +151,15 @@ class RouteFactory {
 
   open<Client extends GrpcClient>(route: Route<Client>): CallParts<Client> {
     const { clock, randomness } = this.#options;
-    const { Class, target = this.#options.target, isShared, onMoved, ...callbacks } = route;
+    const { Class, target = this.#options.target, isShared, extra, onMoved, ...callbacks } = route;
+    const dial = (address: string, options: ClientOptions): Client =>
+      this.client(Class, address, { ...options, ...extra });
     let next = isShared === true ? SHARED_CHANNEL : OWN_CHANNEL;
     const channel = new RedialingChannel({
       ...callbacks,
       clock,
       open: () => {
-        const client = this.client(Class, target, next);
+        const client = dial(target, next);
         // A replacement needs its own connections, because the shared ones may be dead.
         next = OWN_CHANNEL;
         return client;
@@ -163,11 +168,9 @@ class RouteFactory {
     const direct = directChannel(channel.client.getChannel().getTarget());
     const ejector = new Ejector({
       ...{ channel, clock, randomness, onMoved, dials: this.dials },
-      openAll: () => this.client(Class, target, OWN_CHANNEL),
+      openAll: () => dial(target, OWN_CHANNEL),
       openOne: (address) =>
-        address === undefined
-          ? this.client(Class, target, SINGLE_CHANNEL)
-          : this.client(Class, `dns:///${address}`, direct),
+        address === undefined ? dial(target, SINGLE_CHANNEL) : dial(`dns:///${address}`, direct),
     });
     this.#opened.push(ejector, channel);
     const retries = { clock, randomness, budget: this.#budget, ejector };

@@ -24,6 +24,9 @@ import { Transfer } from "./transfers.js";
  * disabled silently.
  */
 
+/** The default of 64 KiB would limit all validation streams of a connection together. */
+const CONNECTION_WINDOW_BYTES = 1024 * 1024;
+
 /** The headers of a new request, as Node provides them. */
 interface RequestHead {
   readonly path: string;
@@ -93,6 +96,7 @@ function guardConnections(listener: Http2Server, parts: ListenerGuards): void {
   });
   listener.prependListener("session", (session: ServerHttp2Session) => {
     connections.begin(session);
+    session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
   });
   listener.updateSettings({ maxHeaderListSize: parts.headBytesMax });
 }
