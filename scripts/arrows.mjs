@@ -62,7 +62,7 @@ export const ARROWS = {
     "rpc/probes": ["base", "rpc/wire", "rpc/admission"],
     "rpc/session": [
       ...["base", "session", "session/rules", "store", "store/commands", "watch/tail", "callers"],
-      ...["codec", "rpc/wire", "rpc/rules", "rpc/admission", "rpc/calls"],
+      ...["backpressure", "codec", "rpc/wire", "rpc/rules", "rpc/admission", "rpc/calls"],
     ],
     "rpc/migration": [
       "session",

@@ -105,7 +105,9 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Time to flush the audit and archive files at shutdown", 1000, "ms"],
     ["Time to flush traces and metrics at shutdown", 2000, "ms"],
   ],
-  "backpressure/call-queue.ts": [["Unary calls that wait in an instance's queue", 4096]],
+  "backpressure/call-queue.ts": [
+    ["Unary calls that wait in an instance's queue; four stream items count as one call", 4096],
+  ],
   "configuration/read-file.ts": [["Size of a configuration file", 4_194_304, "bytes"]],
   "configuration/parse-yaml.ts": [
     ["YAML tokens in a configuration file", 1_500_000],

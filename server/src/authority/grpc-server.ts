@@ -53,7 +53,13 @@ function addContract(server: Server, parts: AuthorityParts): void {
   server.addService(readable(sessionServiceDefinition), {
     ...createSessionService(sessions, calls),
     ...createMigrationHandlers(sessions, calls),
-    streamValidations: streamValidations({ sessions, calls, streams: parts.validationStreams }),
+    streamValidations: streamValidations({
+      sessions,
+      calls,
+      streams: parts.validationStreams,
+      queue: parts.guards.backpressure.queue,
+      overload: parts.guards.overload,
+    }),
   });
   server.addService(
     readable(RevocationServiceDefinition),

@@ -94,11 +94,12 @@ export class Backpressure {
       return;
     }
     this.#count(call, limit);
-    if (kind !== "budgeted" || this.queue.tryStart()) {
+    if (kind !== "budgeted" || this.queue.tryStart(1)) {
       call.start();
       return;
     }
     this.queue.add(call.callerKey, {
+      cost: 1,
       arrivedAtMs: this.#clock.monotonicMs(),
       start: (waitedMs) => {
         if (!isOver(stream)) startLate(call, waitedMs);

@@ -3,20 +3,23 @@ import { Yallist } from "yallist";
 import type { Clock } from "../base/clock.js";
 
 /*
- * Paces the calls that enter grpc-js, so that a turn of the event loop stays short however many
- * connections deliver a call in it. Revocations and Syncs bypass the queue, and need several turns
- * each. Callers take turns, and the time that calls wait here is the budget's main signal.
+ * Paces unary calls before they enter grpc-js, and the messages of validation streams, so that a
+ * turn of the event loop stays short however many clients deliver work in it. Revocations and Syncs
+ * bypass the queue, and need several turns each. Callers take turns, and the time that calls wait
+ * here is the budget's main signal.
  */
 
 /** The number of calls that start in one turn of the event loop, which takes about 10 ms. */
 const CALLS_PER_TURN = 64;
 
-/** The maximum number of waiting calls. */
+/** The maximum total cost of the waiting calls. */
 const WAITING_MAX = 4096;
 
-/** A call that has arrived but has not started. */
+/** A call or stream message that has arrived but has not started. */
 export interface WaitingCall {
   readonly arrivedAtMs: number;
+  /** The number of unary calls that it counts as. */
+  readonly cost: number;
   /** Starts the call. */
   start(waitedMs: number): void;
   /** Fails the call because the queue is full. */
@@ -36,7 +39,7 @@ export class CallQueue {
     this.#clock = clock;
   }
 
-  /** The number of waiting calls. */
+  /** The total cost of the waiting calls. */
   get size(): number {
     return this.#size;
   }
@@ -52,9 +55,9 @@ export class CallQueue {
   }
 
   /** Returns true, and counts the call, if a call may start without waiting. */
-  tryStart(): boolean {
+  tryStart(cost: number): boolean {
     if (this.#size > 0 || this.#startedInTurn >= CALLS_PER_TURN) return false;
-    this.#startedInTurn += 1;
+    this.#startedInTurn += cost;
     this.#schedule();
     return true;
   }
@@ -64,23 +67,23 @@ export class CallQueue {
     const calls = this.#waiting.get(callerKey) ?? new Yallist();
     calls.push(call);
     this.#waiting.set(callerKey, calls);
-    this.#size += 1;
+    this.#size += call.cost;
     this.#schedule();
-    if (this.#size <= WAITING_MAX) return;
-    let longest: [string, Yallist<WaitingCall>] = [callerKey, calls];
-    for (const entry of this.#waiting) if (entry[1].length > longest[1].length) longest = entry;
-    this.#take(...longest)?.refuse();
+    while (this.#size > WAITING_MAX) {
+      const longest = [...this.#waiting].reduce((a, b) => (b[1].length > a[1].length ? b : a));
+      this.#take(...longest)?.refuse();
+    }
   }
 
   /** Removes a caller's oldest call, and moves the caller behind the others. */
   #take(callerKey: string, calls: Yallist<WaitingCall>): WaitingCall | undefined {
-    this.#size -= 1;
     this.#waiting.delete(callerKey);
     if (calls.length > 1) this.#waiting.set(callerKey, calls);
     const { head } = calls;
     // `shift` leaves the node linked. One dead node in V8's old generation would then keep every
     // later call alive until a full garbage collection.
     if (head !== undefined) calls.removeNode(head);
+    this.#size -= head?.value.cost ?? 0;
     return head?.value;
   }
 
@@ -95,8 +98,8 @@ export class CallQueue {
     // The iteration also visits the entries that `take` appends.
     for (const [callerKey, calls] of this.#waiting) {
       if (this.#startedInTurn >= CALLS_PER_TURN) break;
-      this.#startedInTurn += 1;
       const call = this.#take(callerKey, calls);
+      this.#startedInTurn += call?.cost ?? 0;
       call?.start(nowMs - call.arrivedAtMs);
     }
     this.#startedInTurn = 0;

@@ -311,7 +311,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "s",
     labels: [],
     meaning:
-      "How long the oldest call in the instance's queue has waited. Call durations do not include this wait",
+      "How long the oldest call or stream item in the instance's queue has waited. The durations of unary calls do not include this wait",
     read: ({ queueDelayMs }) => [[queueDelayMs / 1000]],
   },
   {

@@ -6,11 +6,13 @@ import {
 } from "@coatcheck/proto";
 import { status as GrpcCode, type handleBidiStreamingCall } from "@grpc/grpc-js";
 
+import type { CallQueue } from "../../backpressure/call-queue.js";
 import type { Caller } from "../../callers/caller.js";
 import type { AuditOrigin } from "../../store/commands/audit-origin.js";
 import { authorize } from "../admission/authorization.js";
 import { callerKey } from "../admission/caller-key.js";
-import { refuseUnreadable } from "../admission/readable.js";
+import type { Overload } from "../admission/overload.js";
+import { refuseUnreadable, sizeOf } from "../admission/readable.js";
 import type { CallEnvironment } from "../calls/call-environment.js";
 import { measureCall } from "../calls/call-meter.js";
 import type { CallTracer } from "../calls/call-tracer.js";
@@ -34,6 +36,10 @@ import { validateSession } from "./validate-session.js";
 const ITEM_PATH = SessionServiceService.validateSession.path;
 const ITEM_METHOD = ITEM_PATH.slice(1);
 
+/** The cost of an item in the call queue, and the message size that counts as one item. */
+const ITEM_COST = 0.25;
+const ITEM_BYTES = 1024;
+
 type Call = ItemCall<StreamValidationsRequest>;
 
 /** The dependencies of the handler. */
@@ -41,6 +47,8 @@ interface StreamParts {
   readonly sessions: SessionEnvironment;
   readonly calls: CallEnvironment;
   readonly streams: ItemStreams;
+  readonly queue: CallQueue;
+  readonly overload: Pick<Overload, "shed">;
 }
 
 /** The caller of a stream, under the current configuration. */
@@ -54,7 +62,7 @@ interface Identity {
 interface OpenItem {
   readonly id: number;
   readonly request: ValidateSessionRequest | undefined;
-  /** The caller at the time when the item arrived. */
+  /** The caller at the time when the item started. */
   readonly identity: Identity;
   readonly arrivedAtMs: number;
   readonly deadlineMs: number;
@@ -94,7 +102,7 @@ function identityOf(call: Call, caller: Caller): Identity {
 
 /** Reads the request messages of one stream and serves their items. */
 class ItemReader {
-  readonly #sessions: SessionEnvironment;
+  readonly #parts: StreamParts;
   readonly #calls: CallEnvironment;
   readonly #call: Call;
   readonly #stream: ItemStream;
@@ -102,7 +110,7 @@ class ItemReader {
   #lastId = 0;
 
   constructor(parts: StreamParts, open: { call: Call; stream: ItemStream }, identity: Identity) {
-    this.#sessions = parts.sessions;
+    this.#parts = parts;
     this.#calls = parts.calls;
     this.#call = open.call;
     this.#stream = open.stream;
@@ -141,8 +149,23 @@ class ItemReader {
       return;
     }
     const arrivedAtMs = this.#calls.clock.monotonicMs();
-    this.#stream.accept(message.items.length);
-    for (const item of message.items) this.#serve(item, arrivedAtMs);
+    const { items } = message;
+    if (items.length === 0) return;
+    const { queue, overload } = this.#parts;
+    const cost = ITEM_COST * Math.max(items.length, Math.ceil(sizeOf(message) / ITEM_BYTES));
+    this.#stream.accept(items.length);
+    const start = (): void => {
+      for (const item of items) this.#serve(this.#open(item, arrivedAtMs), item.traceparent);
+    };
+    if (queue.tryStart(cost)) {
+      start();
+      return;
+    }
+    const refuse = (): void => {
+      for (const item of items)
+        this.#reject(this.#open(item, arrivedAtMs), overload.shed(ITEM_PATH));
+    };
+    queue.add(this.#identity.callerKey, { arrivedAtMs, cost, start, refuse });
   }
 
   /** Throws if a message violates the stream's protocol. None of its items is then processed. */
@@ -165,22 +188,14 @@ class ItemReader {
     this.#stream.finish(rpcError);
   }
 
-  /** Validates one item and queues its result. */
-  #serve(
-    { id, request, timeoutMs, traceparent }: StreamValidationsRequest_Item,
-    arrivedAtMs: number,
-  ): void {
+  #open({ id, request, timeoutMs }: StreamValidationsRequest_Item, arrivedAtMs: number): OpenItem {
     const deadlineMs = timeoutMs === 0 ? Infinity : arrivedAtMs + timeoutMs;
     const identity = this.#identity;
-    const item: OpenItem = {
-      id,
-      request,
-      identity,
-      arrivedAtMs,
-      deadlineMs,
-      span: undefined,
-      weight: 0,
-    };
+    return { id, request, identity, arrivedAtMs, deadlineMs, span: undefined, weight: 0 };
+  }
+
+  /** Validates one item and queues its result. */
+  #serve(item: OpenItem, traceparent: string): void {
     try {
       this.#begin(item, traceparent).then(
         (response) => {
@@ -207,8 +222,8 @@ class ItemReader {
       throw new NotStartedError(this.#call.cancelled);
     }
     return item.span === undefined
-      ? validateSession(this.#sessions, request, identity)
-      : item.span.run(() => validateSession(traced(this.#sessions), request, identity));
+      ? validateSession(this.#parts.sessions, request, identity)
+      : item.span.run(() => validateSession(traced(this.#parts.sessions), request, identity));
   }
 
   #reject(item: OpenItem, error: unknown): void {

@@ -35,7 +35,7 @@ beforeEach(async () => {
   server = createServer({ settings: { maxConcurrentStreams: 256 } });
   server.on("stream", (stream, headers) => {
     // Uses up the turn's starts, so that the call has to wait.
-    if (headers[":path"] === "/queued") while (backpressure.queue.tryStart());
+    if (headers[":path"] === "/queued") while (backpressure.queue.tryStart(1));
     backpressure.admit({
       stream,
       headers,

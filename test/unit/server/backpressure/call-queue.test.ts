@@ -17,15 +17,16 @@ beforeEach(() => {
   refused = [];
 });
 
-function arrive(caller: string, count: number): void {
+function arrive(caller: string, count: number, cost = 1): void {
   for (let index = 0; index < count; index += 1) {
     const name = `${caller} ${index}`;
     const call = {
+      cost,
       arrivedAtMs: clock.monotonicMs(),
       start: () => started.push(name),
       refuse: () => refused.push(name),
     };
-    if (queue.tryStart()) call.start();
+    if (queue.tryStart(cost)) call.start();
     else queue.add(caller, call);
   }
 }
@@ -58,6 +59,13 @@ describe("the call queue", () => {
 
     expect(refused).toEqual(["flood 64", "flood 65"]);
     expect(queue.size).toBe(4096);
+  });
+
+  it("counts a stream message by its cost, in each turn and towards its bound", () => {
+    arrive("shop", 2 + 128 + 1, 32);
+
+    expect(started).toEqual(["shop 0", "shop 1"]);
+    expect(refused).toEqual(["shop 2"]);
   });
 
   it("reports the wait of its oldest call", () => {
