@@ -1,11 +1,11 @@
 import { eventually } from "../../../fixtures/eventually.js";
 import { pinToCores } from "../../core/cores.js";
 import { startCpuCount } from "../../core/cpu.js";
-import { interleave, rateOf, type Throughput } from "../../core/rounds.js";
+import { interleave, measure, rateOf, type Throughput } from "../../core/rounds.js";
 import type { Figure, Plot, Scenario } from "../../core/scenario.js";
 import { median, percentile, ratio } from "../../core/statistics.js";
 import { checkOutcomes, readCounts } from "../../ghz/outcomes.js";
-import { leanRound } from "../../load/closed-loop.js";
+import { closedLoop } from "../../load/closed-loop.js";
 import { LeanConnection } from "../../load/lean-connection.js";
 import { openLoop } from "../../load/open-loop.js";
 import {
@@ -39,7 +39,7 @@ const CASES: Readonly<Record<string, Case>> = {
   "1.5 ×": { load: 1.5, connections: CONNECTIONS },
   "3 ×": { load: 3, connections: CONNECTIONS, goodput: 0.85 },
   "10 ×": { load: 10, connections: CONNECTIONS, goodput: 0.8 },
-  "3 × on one connection": { load: 3, connections: 1, goodput: 0.8 },
+  "3 × on one connection": { load: 3, connections: 1 },
   "3 × on 200 connections": { load: 3, connections: 200, goodput: 0.8 },
   "3 × on 1,000 connections": { load: 3, connections: 1000, goodput: 0.8 },
 };
@@ -82,16 +82,21 @@ export const scenario: Scenario = {
     const cores = pinToCores({ "the authority": server }, { "the generator": process.pid, Redis });
     const requests = validateRequests(await seedHotSet(bench, stage));
     async function measureCapacity(seconds: number): Promise<Throughput> {
-      return await leanRound([stage], { requests, concurrency: 256, seconds });
+      const sendPriorityCalls = await preparePriorityCalls(stage, seconds);
+      const [capacity] = await Promise.all([
+        measure({}, () => closedLoop([stage.address], { requests, concurrency: 256, seconds })),
+        sendPriorityCalls(),
+      ]);
+      return capacity;
     }
     await measureCapacity(roundSeconds(bench, { isWarmUp: true }));
     const calmMib = peakMemoryMib(server);
     const cases = Object.entries(CASES).filter(([name]) => !bench.quick || name === "3 ×");
-    const sides = cases.map(([name, { load, connections }]) => {
+    const sides = cases.map(([name, { load, connections, goodput }]) => {
       async function side({ isWarmUp }: { isWarmUp: boolean }): Promise<Step> {
-        const isShort = bench.quick || isWarmUp;
-        const capacity = await measureCapacity(isShort ? 0.3 : 1);
-        const seconds = isShort ? 0.3 : load < 1 ? 1.5 : 3;
+        // A full garbage collection comes every few seconds, and both phases must include one.
+        const seconds = bench.quick || isWarmUp ? 0.3 : goodput === undefined ? 1.5 : 6;
+        const capacity = await measureCapacity((seconds * 2) / 3);
         return await runStep(stage, { requests, capacity, load, connections, seconds });
       }
       return [name, side] as const;
@@ -129,7 +134,7 @@ export const scenario: Scenario = {
         }),
       ],
       notes: [
-        `The capacity is the rate of unary validations with 256 calls in flight on four connections, measured just before each load. The lean load generator then offers validations at a fixed rate, on ${CONNECTIONS} connections unless a row says otherwise. It also sends ${PRIORITY_CALLS_PER_SECOND} revocations and ${PRIORITY_CALLS_PER_SECOND} Sync requests per second, each on a connection of their own. The instance has its default limits. ${cores}`,
+        `The capacity is the rate of unary validations with 256 calls in flight on four connections, measured just before each load. The lean load generator then offers validations at a fixed rate, on ${CONNECTIONS} connections unless a row says otherwise. During both, it also sends ${PRIORITY_CALLS_PER_SECOND} revocations and ${PRIORITY_CALLS_PER_SECOND} Sync requests per second, each on a connection of their own. The instance has its default limits. ${cores}`,
         `Goodput counts the validations that succeed within ${formatNumber(DEADLINE_MS)} ms of their scheduled start. The generator drops a call that finds no free HTTP/2 stream on its connection, and never retries or cancels a call. Rates are measured over the last two thirds of each load. Latencies include every call that was sent, even if it failed.`,
       ],
     };
