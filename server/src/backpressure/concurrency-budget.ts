@@ -44,7 +44,7 @@ const CALLER_FRACTION = 0.75;
 const GROWTH = 1.2;
 
 /**
- * The most by which a consumer's slots grow after such a sample. Every consumer is offered the
+ * The most by which a consumer's slots grow in one sample. Every consumer is offered the
  * unused part of the budget, so a sudden rise would let many of them flood the instance together.
  */
 const SLOTS_GROWTH = 1.4;
@@ -120,10 +120,11 @@ export class ConcurrencyBudget {
       this.#size = Math.min(this.#max, this.#size * GROWTH);
     }
     this.#wasLate = isLate;
-    this.divide(isCalm);
+    // A distant Redis never gives a calm sample, so a mostly unused budget also allows a rise.
+    this.divide(isCalm || outstanding < this.#size / 2);
   }
 
-  /** Divides the budget according to what the consumers have in progress now. */
+  /** Divides the budget by what the consumers have in progress. Slots rise only if `mayRaise`. */
   divide(mayRaise = false): void {
     if (!this.#isEnabled) return;
     const demands = new Map<string, number[]>();

@@ -96,7 +96,21 @@ describe("the concurrency budget", () => {
       return budget.slotsOf("shop");
     });
 
-    expect(slots).toEqual([...times(10, 900), 1800]);
+    expect(slots).toEqual([...times(10, 900), 1260]);
+  });
+
+  it.each([0, 2])("raises slots gradually after a flood, with a delay ratio of %d", (ratio) => {
+    const budget = new ConcurrencyBudget(LIMITS);
+    const flood = times(2000, 1).map((outstanding) => ({ callerKey: "shop", outstanding }));
+    for (const consumer of flood) budget.use(consumer);
+    budget.divide();
+    for (const consumer of flood) consumer.outstanding = 0;
+    const slots = Array.from({ length: 6 }, () => {
+      budget.adapt(ratio);
+      return budget.slotsOf("shop");
+    });
+
+    expect(slots).toEqual([2, 3, 5, 7, 10, 14]);
   });
 
   it("limits nothing if queue_delay_target is 0", () => {
