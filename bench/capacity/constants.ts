@@ -12,7 +12,8 @@ export const SOURCES = [
 
 /** The symbols of the page's formulas, each with its unit and meaning. */
 export const SYMBOLS = {
-  validate: ["µs", "Authority CPU for a validation that records session activity"],
+  miss: ["µs", "Authority CPU for an SDK's cache miss, alone in its stream message"],
+  validate: ["µs", "Authority CPU for a unary validation that records session activity"],
   create: ["µs", "Authority CPU for a creation that evicts an older session"],
   revoke: ["µs", "Authority CPU for a revocation"],
   message: ["µs", "Authority CPU to send one stream message to one of 1,000 services"],
@@ -80,6 +81,7 @@ export function readConstants(results: Results): Constants {
       "Cannot derive the cost of a Sync: in fleet/sync-load, 2,000 clients used no more CPU than 500. Run that scenario again on an idle machine",
     );
   return {
+    miss: mediansOf(results, "sdk/cold-cache")("this build: CPU of server"),
     validate: calls("validate-uniform: CPU of server"),
     create: calls("create: CPU of server"),
     revoke: calls("revoke: CPU of server"),

@@ -37,7 +37,7 @@ export function sizeDeployment(
   const revocations = logins * REVOKED_SHARE;
   const syncs = (3 * services) / BOUND_SECONDS;
   const messages = services * Math.min(revocations, MESSAGES_PER_SECOND);
-  const callsUs = validations * c.validate + logins * c.create + revocations * c.revoke;
+  const callsUs = validations * c.miss + logins * c.create + revocations * c.revoke;
   const cores = (callsUs + syncs * c.sync + messages * c.message) / 1e6;
   const replicas = Math.ceil(cores / (UTILISATION * (1 - c.pulls))) + 1;
   const redisUs =
