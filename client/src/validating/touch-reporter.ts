@@ -65,7 +65,9 @@ export class TouchReporter {
 
   constructor(options: TouchReporterOptions) {
     this.#options = options;
-    this.#nextDelayMs = options.flushMs * (1 - FIRST_FLUSH_JITTER * options.randomness.fraction());
+    // As with the SDK's other jitter, a random value of 0.5 means none.
+    const deviation = Math.abs(2 * options.randomness.fraction() - 1);
+    this.#nextDelayMs = options.flushMs * (1 - FIRST_FLUSH_JITTER * deviation);
   }
 
   /** Records activity. The session id is stored, so it must not be a slice of a token. */

@@ -23,6 +23,19 @@ describe("touches", () => {
     expect(bench.transport.touches.length).toBe(1);
   });
 
+  it("are first reported after a random part of the interval", async () => {
+    const randomness = { fraction: () => 0, requestId: () => "r", secret: () => Buffer.alloc(32) };
+    await using bench = await createBench({ randomness });
+    await bench.warm();
+    for (const waitMs of [500, 5_000]) {
+      bench.client.peek(TOKEN);
+      await bench.clock.advanceAsync(waitMs);
+    }
+
+    const idleForMs = bench.transport.touches.map((uses) => Math.round(uses[0]?.idleForMs ?? NaN));
+    expect(idleForMs).toEqual([500, 5_000]);
+  });
+
   it("wait for the next report when one fails", async () => {
     await using bench = await createBench();
     await bench.warm();
