@@ -81,7 +81,7 @@ describe("the span of a streamed validation", () => {
 
     const items = traces
       .spans()
-      .filter(({ name }) => name === "coatcheck.v1.SessionService/StreamValidations");
+      .filter(({ name }) => name === "coatcheck.v1.SessionService/ValidateSession");
     const misses = traces.spans().filter(({ name }) => name === "coatcheck.validate");
     expect(misses).toHaveLength(3);
     expect(new Set(items.map((item) => item.parentSpanContext?.spanId))).toEqual(

@@ -19,7 +19,8 @@ import { toCallError, type CallParts } from "./unary-call.js";
 import { expiredInQueue, type PendingItem, type ValidationBacklog } from "./validation-backlog.js";
 
 const METHOD = "StreamValidations";
-const SPAN_NAME = `coatcheck.v1.SessionService/${METHOD}`;
+/** An item is traced like a unary validation, as on the authority. */
+const SPAN_NAME = "coatcheck.v1.SessionService/ValidateSession";
 
 /** The credit of a stream until its first response, and the most that the API allows. */
 const INITIAL_CREDIT = 16;
