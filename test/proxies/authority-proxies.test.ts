@@ -11,6 +11,7 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { createAuthority } from "../../fixtures/authority.js";
+import { startCutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { parseSeries, scrape } from "../../fixtures/prometheus.js";
@@ -175,5 +176,29 @@ describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
 
     expect(await stop()).toEqual([]);
     expect(await callsOf("StreamValidations", other)).toBeGreaterThan(0);
+  });
+});
+
+describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
+  it("is served while one of two instances has lost Redis (P-118)", async () => {
+    const redis = await startRedisServer();
+    onTestFinished(() => redis.stop());
+    const path = await startCutProxy({ targetPort: redis.port });
+    onTestFinished(() => path.close());
+    const sick = await startInstance(`redis://${HOST}:${path.port}`);
+    const address = await startProxy(name, [sick, await startInstance(redis.url)]);
+    await path.close();
+    await eventually(() => !sick.isReady);
+
+    // Each client opens its own stream, so some of them start on the instance without Redis.
+    for (let client = 0; client < 4; client += 1) {
+      const service = createService(address, { deadlineMs: 30_000, cacheEntriesMax: 0 });
+      onTestFinished(() => service.close());
+      for (let user = 0; user < 10; user += 1) {
+        const { token } = await service.create({ subject: `user-${client}-${user}` });
+        expect(await service.validate(token)).toMatchObject({ kind: "valid" });
+        await service.revoke({ token });
+      }
+    }
   });
 });

@@ -7,6 +7,9 @@
  * dials a healthy address if the check found one. Otherwise it dials the target again, in case a
  * load balancer picks another instance. Calls therefore never go to an unchecked connection.
  *
+ * An HTTP/2 proxy picks the instance for each call, so a new connection would change nothing. If
+ * such a proxy has both failing and healthy instances, calls are retried until one is served.
+ *
  * Later the ejector dials all addresses again, and returns to round-robin once none is failing.
  *
  * If no instance is healthy, the channel stays as it is. Its calls then report the real reason, and
@@ -20,7 +23,7 @@ import type { Dialled, RedialingChannel } from "./redialing-channel.js";
 import { type Probed, type Survey, survey } from "./store-probe.js";
 
 /** The pause after a search, in ms, by its outcome. Failures during the pause start no search. */
-const PAUSE_MS = { stayed: 400, moved: 1_000, unreachable: 4_000, proxied: 30_000 } as const;
+const PAUSE_MS = { stayed: 400, moved: 1_000, mixed: 1_000, unreachable: 4_000 } as const;
 type Outcome = keyof typeof PAUSE_MS;
 
 /** The maximum number of dials in one search. */
@@ -99,7 +102,12 @@ export class Ejector<Client extends Dialled & Probed> {
 
   /** True shortly after the channel has left a failing instance, whose errors may still arrive. */
   get hasJustMoved(): boolean {
-    return this.#lastOutcome === "moved" && this.#options.clock.monotonicMs() < this.#pausedUntilMs;
+    return this.#hasJustFound("moved");
+  }
+
+  /** True shortly after a check has found both failing and healthy instances behind a proxy. */
+  get isMixed(): boolean {
+    return this.#hasJustFound("mixed");
   }
 
   /**
@@ -126,14 +134,17 @@ export class Ejector<Client extends Dialled & Probed> {
     for (const candidate of this.#candidates) candidate.close();
   }
 
+  #hasJustFound(outcome: Outcome): boolean {
+    return this.#lastOutcome === outcome && this.#options.clock.monotonicMs() < this.#pausedUntilMs;
+  }
+
   async #findHealthy(): Promise<Outcome> {
     const { channel, clock, randomness, dials, openOne } = this.#options;
     const failing = new Set<string>();
     for (let dial = 1; dial <= DIALS_MAX; dial += 1) {
       const current = await survey(channel.client, clock);
-      // An HTTP/2 proxy picks the instance for each call, so a new connection would change nothing.
-      if (current.isProxied) return "proxied";
       if (current.failing.length === 0) return "stayed";
+      if (current.isProxied) return current.healthy.length > 0 ? "mixed" : "stayed";
       if (channel.client === this.#single) {
         // The instances that were ejected earlier may have recovered.
         this.#reopenAll();

@@ -4,6 +4,8 @@ import type { Randomness } from "../base/random.js";
 import { retryAfterMsOf } from "../base/retry-after.js";
 
 const ATTEMPTS_MAX = 3;
+/** Behind a proxy with one failing instance of two, each attempt has an even chance. */
+const MIXED_ATTEMPTS_MAX = 20;
 const TOKENS_MAX = 10;
 const TOKENS_PER_SUCCESS = 0.1;
 const BACKOFF_STEP_MS = 20;
@@ -35,6 +37,7 @@ export class RetryBudget {
 /** The part of a channel's `Ejector` that calls use. */
 export interface Ejection {
   readonly hasJustMoved: boolean;
+  readonly isMixed: boolean;
   suspect(): Promise<void> | undefined;
 }
 
@@ -53,8 +56,8 @@ export interface RetryContext {
  * `round_robin` sends each attempt to the next authority instance. A retry delay that the authority
  * requests is honoured; if it does not fit in the deadline, the error is thrown with that delay.
  *
- * Two kinds of retry bypass the budget, because they add no work to a struggling instance: after
- * the channel has left an instance that lost the store, and after a refused HTTP/2 stream.
+ * Two kinds of retry bypass the budget, because they add no work to a struggling instance: after a
+ * store failure if a healthy instance is within reach, and after a refused HTTP/2 stream.
  */
 export async function withRetries<T>(
   context: RetryContext,
@@ -74,13 +77,14 @@ export async function withRetries<T>(
       isUnknown ||= error.applied === "unknown";
       if (!error.retryable) throw asKnown(error, isUnknown);
       const hasMoved = await awaitMove(context, error, endsAtMs);
+      const isMixed = isStoreFailure(error) && context.ejector.isMixed;
       const backoffMs = Math.max(
-        randomness.fraction() * BACKOFF_STEP_MS * attempts,
-        hasMoved ? 0 : retryAfterMsOf(error),
+        randomness.fraction() * BACKOFF_STEP_MS * (isMixed ? 1 : attempts),
+        hasMoved || isMixed ? 0 : retryAfterMsOf(error),
       );
       const isInTime = clock.monotonicMs() + backoffMs < endsAtMs;
-      const isAllowed = hasMoved || error.reason === "overloaded" || budget.spend();
-      if (!isAllowed || attempts >= ATTEMPTS_MAX || !isInTime) {
+      const isAllowed = hasMoved || isMixed || error.reason === "overloaded" || budget.spend();
+      if (!isAllowed || attempts >= (isMixed ? MIXED_ATTEMPTS_MAX : ATTEMPTS_MAX) || !isInTime) {
         throw asKnown(error, isUnknown);
       }
       await delay(clock, backoffMs);

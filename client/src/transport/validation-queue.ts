@@ -10,7 +10,7 @@ import {
 import { isShed, retryAfterMsOf } from "../base/retry-after.js";
 import type { ValidationReply } from "../base/session.js";
 import { activeSpans } from "../tracing/spans.js";
-import { asKnown, withRetries } from "./retry.js";
+import { asKnown, isStoreFailure, withRetries } from "./retry.js";
 import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
 import type { CallParts } from "./unary-call.js";
 import { expiredInQueue, ValidationBacklog, type PendingItem } from "./validation-backlog.js";
@@ -111,8 +111,10 @@ export class ValidationQueue {
   #usableStream(): ValidationStream {
     if (this.#current?.isUsable === true) return this.#current;
     this.#current?.retire();
-    this.#current = new ValidationStream(this.#parts, {
+    const stream: ValidationStream = new ValidationStream(this.#parts, {
       onFailure: (item, error, hasMoved) => {
+        // The proxy may give the next stream to a healthy instance.
+        if (isStoreFailure(error) && this.#parts.retries.ejector.isMixed) stream.retire();
         // A failure on the previous channel must not count against the instance of the new one.
         if (hasMoved && error.retryable) {
           item.isUnknown ||= error.applied === "unknown";
@@ -123,12 +125,13 @@ export class ValidationQueue {
         this.#wasDropped = false;
         this.#flushSoon();
       },
-      onEnd: (stream, end) => {
-        this.#onStreamEnd(stream, end);
+      onEnd: (ended, end) => {
+        this.#onStreamEnd(ended, end);
       },
     });
-    this.#streams.add(this.#current);
-    return this.#current;
+    this.#streams.add(stream);
+    this.#current = stream;
+    return stream;
   }
 
   #expireBy(atMs: number): void {

@@ -75,7 +75,7 @@ export class FakeValidationChannel {
       clock,
       randomness: { fraction: () => 0.5 },
       budget: new RetryBudget(),
-      ejector: { moves: 0, suspect: () => undefined },
+      ejector: { hasJustMoved: false, isMixed: false, suspect: () => undefined },
     };
     const parts = { channel: this, open: new OpenCalls(), retries };
     return parts as unknown as CallParts<SessionServiceClient>;

@@ -6,7 +6,7 @@ import { ManualClock } from "../../../../fixtures/manual-clock.js";
 
 function surroundings(clock = new ManualClock()) {
   const randomness = { fraction: () => 1, requestId: () => "", secret: () => Buffer.alloc(32) };
-  const ejector: Ejection = { hasJustMoved: false, suspect: () => undefined };
+  const ejector: Ejection = { hasJustMoved: false, isMixed: false, suspect: () => undefined };
   return { clock, randomness, budget: new RetryBudget(), ejector };
 }
 
@@ -35,6 +35,7 @@ describe("a call", () => {
     const search = { end: (): void => undefined };
     const ejector = {
       hasJustMoved: false,
+      isMixed: false,
       suspect: async () => {
         await new Promise<void>((resolve) => (search.end = resolve));
       },
@@ -55,7 +56,11 @@ describe("a call", () => {
   });
 
   it("reports the real reason within its deadline if the search finds no healthy instance", async () => {
-    const ejector = { hasJustMoved: false, suspect: () => new Promise<void>(() => undefined) };
+    const ejector = {
+      hasJustMoved: false,
+      isMixed: false,
+      suspect: () => new Promise<void>(() => undefined),
+    };
     const given = { ...surroundings(), ejector };
     while (given.budget.spend());
     const call = withRetries(given, 1_000, async () => await Promise.reject(pausing(100)));
