@@ -101,9 +101,7 @@ export class Backpressure {
     this.queue.add(call.callerKey, {
       cost: 1,
       arrivedAtMs: this.#clock.monotonicMs(),
-      start: (waitedMs) => {
-        if (!isOver(stream)) startLate(call, waitedMs);
-      },
+      start: (waitedMs) => !isOver(stream) && startLate(call, waitedMs),
       refuse: () => {
         if (!isOver(stream)) call.refuse();
       },
@@ -148,8 +146,8 @@ export class Backpressure {
   }
 
   #advertise(limit: StreamLimit, mayLower: boolean): void {
-    const slots = this.#isRefusing(limit) ? Infinity : this.budget.slotsOf(limit.callerKey);
-    limit.advertise(slots, mayLower);
+    const slots = this.budget.slotsOf(limit.callerKey);
+    limit.advertise(this.#isRefusing(limit) ? 2 * slots : slots, mayLower);
   }
 
   #isRefusing({ refusesUntilMs }: StreamLimit): boolean {
@@ -176,16 +174,17 @@ export class Backpressure {
  * Starts a call that has waited, with the wait deducted from its deadline. A call that has used up
  * half of its time is refused instead. Otherwise a long queue would answer every call too late.
  */
-function startLate(call: ArrivingCall, waitedMs: number): void {
+function startLate(call: ArrivingCall, waitedMs: number): boolean {
   const [, amount, unit = ""] = /^(\d{1,8})(\w)$/.exec(String(call.headers["grpc-timeout"])) ?? [];
   const timeoutMs = Number(amount) * (TIMEOUT_UNITS_MS[unit] ?? NaN);
   if (waitedMs > timeoutMs / 2) {
     call.refuse();
-    return;
+    return false;
   }
   // The header has at most eight digits, and a wait is negligible beside a longer deadline.
   if (timeoutMs < 1e8) call.headers["grpc-timeout"] = `${Math.floor(timeoutMs - waitedMs)}m`;
   call.start();
+  return true;
 }
 
 /** True if the client has cancelled the call, or the call was reset. */

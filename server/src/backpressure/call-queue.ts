@@ -12,6 +12,9 @@ import type { Clock } from "../base/clock.js";
 /** The number of calls that start in one turn of the event loop, which takes about 10 ms. */
 const CALLS_PER_TURN = 64;
 
+/** The cost of dropping a call that was cancelled or has waited too long. */
+const DROPPED_COST = 0.125;
+
 /** The maximum total cost of the waiting calls. */
 const WAITING_MAX = 4096;
 
@@ -20,8 +23,8 @@ export interface WaitingCall {
   readonly arrivedAtMs: number;
   /** The number of unary calls that it counts as. */
   readonly cost: number;
-  /** Starts the call. */
-  start(waitedMs: number): void;
+  /** Starts the call. Returns false if it was dropped instead, because it is too late. */
+  start(waitedMs: number): boolean;
   /** Fails the call because the queue is full. */
   refuse(): void;
 }
@@ -99,8 +102,8 @@ export class CallQueue {
     for (const [callerKey, calls] of this.#waiting) {
       if (this.#startedInTurn >= CALLS_PER_TURN) break;
       const call = this.#take(callerKey, calls);
-      this.#startedInTurn += call?.cost ?? 0;
-      call?.start(nowMs - call.arrivedAtMs);
+      const isStarted = call?.start(nowMs - call.arrivedAtMs) === true;
+      this.#startedInTurn += isStarted ? call.cost : DROPPED_COST;
     }
     this.#startedInTurn = 0;
     this.#isScheduled = false;

@@ -154,8 +154,9 @@ class ItemReader {
     const { queue, overload } = this.#parts;
     const cost = ITEM_COST * Math.max(items.length, Math.ceil(sizeOf(message) / ITEM_BYTES));
     this.#stream.accept(items.length);
-    const start = (): void => {
+    const start = (): boolean => {
       for (const item of items) this.#serve(this.#open(item, arrivedAtMs), item.traceparent);
+      return true;
     };
     if (queue.tryStart(cost)) {
       start();

@@ -23,7 +23,7 @@ function arrive(caller: string, count: number, cost = 1): void {
     const call = {
       cost,
       arrivedAtMs: clock.monotonicMs(),
-      start: () => started.push(name),
+      start: () => caller !== "late" && started.push(name) > 0,
       refuse: () => refused.push(name),
     };
     if (queue.tryStart(cost)) call.start();
@@ -66,6 +66,14 @@ describe("the call queue", () => {
 
     expect(started).toEqual(["shop 0", "shop 1"]);
     expect(refused).toEqual(["shop 2"]);
+  });
+
+  it("skips a backlog of calls that are too late within one turn", async () => {
+    arrive("late", 64 + 400);
+    await nextTurn();
+    await nextTurn();
+
+    expect(queue.size).toBe(0);
   });
 
   it("reports the wait of its oldest call", () => {
