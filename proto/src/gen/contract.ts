@@ -736,7 +736,8 @@ export interface StreamValidationsResponse {
   credit: number;
   /**
    * Asks the client to half-close this stream and to open another one, because the authority
-   * instance is shutting down or the connection has reached its maximum age.
+   * instance is shutting down, the connection has reached its maximum age, the stream has been idle
+   * for 30 s, or its credentials are no longer accepted.
    */
   retiring: boolean;
 }
