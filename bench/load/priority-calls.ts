@@ -18,7 +18,7 @@ export const PRIORITY_CALLS_PER_SECOND = 50;
 export const DEFAULT_LIMITS = { store_wait_max: undefined, event_loop_delay_max: undefined };
 
 /** What happened to the revocations and Sync requests that were sent beside a load. */
-export interface PriorityOutcome {
+interface PriorityOutcome {
   readonly "revocations answered": number;
   /** The revocations and Sync requests that failed, were late or could not be sent. */
   readonly unanswered: number;

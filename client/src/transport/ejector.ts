@@ -100,12 +100,20 @@ export class Ejector<Client extends Dialled & Probed> {
     this.#options = options;
   }
 
-  /** True shortly after the channel has left a failing instance, whose errors may still arrive. */
+  /**
+   * True shortly after the channel has left a failing instance, whose errors may still arrive.
+   *
+   * @public Called through the `Ejection` interface.
+   */
   get hasJustMoved(): boolean {
     return this.#hasJustFound("moved");
   }
 
-  /** True shortly after a check has found both failing and healthy instances behind a proxy. */
+  /**
+   * True shortly after a check has found both failing and healthy instances behind a proxy.
+   *
+   * @public Called through the `Ejection` interface.
+   */
   get isMixed(): boolean {
     return this.#hasJustFound("mixed");
   }
@@ -113,6 +121,8 @@ export class Ejector<Client extends Dialled & Probed> {
   /**
    * Reports a sign that an instance on the channel has lost the store. Returns the search for a
    * healthy instance if one is running, which never rejects.
+   *
+   * @public Called through the `Ejection` interface.
    */
   suspect(): Promise<void> | undefined {
     const { clock } = this.#options;
@@ -127,7 +137,11 @@ export class Ejector<Client extends Dialled & Probed> {
     return this.#search;
   }
 
-  /** Stops searching, and closes the connections that are being probed. */
+  /**
+   * Stops searching, and closes the connections that are being probed.
+   *
+   * @public Called through an interface in routes.ts.
+   */
   close(): void {
     this.#isClosed = true;
     this.#restoreTimer?.cancel();

@@ -158,7 +158,11 @@ export class RedialingChannel<Client extends Dialled> {
     return true;
   }
 
-  /** Closes the channel permanently. */
+  /**
+   * Closes the channel permanently.
+   *
+   * @public Called through an interface in routes.ts.
+   */
   close(): void {
     this.#isClosed = true;
     this.#isEarly = false;

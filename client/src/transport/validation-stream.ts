@@ -135,6 +135,8 @@ export class ValidationStream {
   /**
    * True if there is credit for an item of this partition. A partition may hold no more credit than
    * is still free, so frozen partitions always leave some for the others.
+   *
+   * @public Called through an interface in validation-backlog.ts.
    */
   admits(partition: number): boolean {
     return (this.#outstandingOf[partition] ?? 0) < this.#credit - this.#outstanding.size;

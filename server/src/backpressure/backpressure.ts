@@ -17,7 +17,7 @@ export interface BackpressureLimits extends BudgetLimits {
 }
 
 /** A call whose headers have arrived, before grpc-js has seen it. */
-export interface ArrivingCall {
+interface ArrivingCall {
   readonly stream: ServerHttp2Stream;
   readonly headers: IncomingHttpHeaders;
   readonly kind: CallKind;

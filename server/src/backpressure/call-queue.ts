@@ -19,7 +19,7 @@ const DROPPED_COST = 0.125;
 const WAITING_MAX = 4096;
 
 /** A call or stream message that has arrived but has not started. */
-export interface WaitingCall {
+interface WaitingCall {
   readonly arrivedAtMs: number;
   /** The number of unary calls that it counts as. */
   readonly cost: number;

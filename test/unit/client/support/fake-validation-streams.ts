@@ -25,6 +25,7 @@ export class FakeValidationCall extends EventEmitter {
     return this.messages.flat();
   }
 
+  /** @public Called by the SDK. */
   write(message: Buffer): void {
     if (this.state !== "open") throw new Error(`A message was written to a ${this.state} stream`);
     const { items } = StreamValidationsRequest.decode(message);
@@ -33,6 +34,7 @@ export class FakeValidationCall extends EventEmitter {
     this.emit("written", items);
   }
 
+  /** @public Called by the SDK. */
   end(): void {
     this.state = "half-closed";
   }
