@@ -1,3 +1,5 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
+
 import { measure, type Throughput } from "../core/rounds.js";
 import { checkOutcomes, readCounts } from "../ghz/outcomes.js";
 import { LeanConnection } from "./lean-connection.js";
@@ -13,33 +15,38 @@ interface ClosedLoop {
   readonly seconds: number;
   /** @default 50 */
   readonly concurrency?: number;
+  /** True if a failed call is left out of the count instead of ending the run. */
+  readonly mayFail?: boolean;
 }
 
 /**
  * Keeps a number of calls in flight, rotating through the addresses as the SDK does, and counts
- * their items. Throws if a call fails.
+ * their items. By default, it throws if a call fails.
  */
 export async function closedLoop(
   addresses: readonly string[],
-  { requests, seconds, concurrency = 50 }: ClosedLoop,
+  { requests, seconds, concurrency = 50, mayFail = false }: ClosedLoop,
 ): Promise<{ count: number }> {
   const connections = Array.from({ length: CONNECTIONS_EACH }, () => addresses)
     .flat()
     .map((address) => new LeanConnection(address, requests.path, DEADLINE_MS));
   const endMs = performance.now() + seconds * 1000;
   let calls = 0;
+  let answered = 0;
   async function work(): Promise<void> {
     do {
       const connection = connections[calls++ % connections.length];
       const isAnswered = await new Promise<boolean>((resolve) => {
         if (connection?.call(requests.next(), resolve) !== true) resolve(false);
       });
-      if (!isAnswered) throw new Error(`The run is invalid: a call to ${requests.path} failed`);
+      if (isAnswered) answered += 1;
+      else if (mayFail) await nextTurn();
+      else throw new Error(`The run is invalid: a call to ${requests.path} failed`);
     } while (performance.now() < endMs);
   }
   try {
     await Promise.all(Array.from({ length: concurrency }, work));
-    return { count: calls * requests.items };
+    return { count: answered * requests.items };
   } finally {
     for (const connection of connections) connection.close();
   }

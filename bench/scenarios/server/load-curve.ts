@@ -83,8 +83,10 @@ export const scenario: Scenario = {
     const requests = validateRequests(await seedHotSet(bench, stage));
     async function measureCapacity(seconds: number): Promise<Throughput> {
       const sendPriorityCalls = await preparePriorityCalls(stage, seconds);
+      // The stream limits may still be low from the previous load.
+      const load = { requests, concurrency: 256, seconds, mayFail: true };
       const [capacity] = await Promise.all([
-        measure({}, () => closedLoop([stage.address], { requests, concurrency: 256, seconds })),
+        measure({}, () => closedLoop([stage.address], load)),
         sendPriorityCalls(),
       ]);
       return capacity;
