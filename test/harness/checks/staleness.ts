@@ -78,12 +78,23 @@ export function checkDeadlines({ history, lives, carriedMs }: Evidence): Finding
   });
 }
 
-/** I2: what a service was told has ended, it does not accept again. */
-export function checkResurrection({ history, graceMs }: Evidence): Finding {
+/**
+ * I2: a service never accepts a token again after a validation has rejected it. The exception is a
+ * token whose periodic rotation Redis lost, because the authority does not replay those.
+ */
+export function checkResurrection({ history, graceMs, mayBeLost }: Evidence): Finding {
+  const mayReturn = new Set(
+    history.flatMap((record) =>
+      record.kind === "sent" && record.operation === "rotate" && mayBeLost(record.atMs)
+        ? [record.ticket?.id]
+        : [],
+    ),
+  );
   const toldMs = new Map<string, number>();
   for (const { by, ticket, answer, answeredMs } of answersAfter(history, () => 0)) {
+    if (answer === "valid" || (answer === "rotated" && mayReturn.has(ticket))) continue;
     const key = `${by} ${ticket}`;
-    if (answer !== "valid") toldMs.set(key, Math.min(answeredMs, toldMs.get(key) ?? Infinity));
+    toldMs.set(key, Math.min(answeredMs, toldMs.get(key) ?? Infinity));
   }
   const told = answersAfter(history, () => 0).filter(
     ({ by, ticket, lastMs }) => lastMs > (toldMs.get(`${by} ${ticket}`) ?? Infinity),

@@ -63,7 +63,8 @@ function answeredRevocations({ history, episodes, mayBeLost }: Evidence): Revoca
     const sent = revoking.get(record.call);
     // An end from before was told then, perhaps as a subject's.
     if (sent === undefined || revision === undefined || wasEnded === true) return [];
-    if (atMs >= untilMs || mayBeLost(atMs)) return [];
+    // EVERYWHERE writes at once, but may respond only after Redis has lost the write and recovered.
+    if (atMs >= untilMs || mayBeLost(sent.atMs) || mayBeLost(atMs)) return [];
     return [{ atMs, revision, sessionId: sent.ticket?.sessionId, wasUnknown }];
   });
 }

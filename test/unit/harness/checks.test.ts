@@ -127,6 +127,36 @@ describe("a history in which all is well", () => {
   });
 });
 
+describe("when Redis loses writes", () => {
+  const lossy = [episode(10_000, 15_000, "writes"), episode(15_000, MINUTE_MS)];
+
+  it.each([
+    { sentMs: 11_000, expected: [] },
+    { sentMs: 16_000, expected: ["I6"] },
+  ])("a revocation sent at $sentMs ms without an event breaks $expected", (given) => {
+    const result = { revision: rev(3), atMs: 18_000 };
+    const revocation = call("revoke-everywhere", given.sentMs, { ticket: ticket("t1"), result });
+
+    expect(broken([...CREATED, ...revocation], lossy)).toEqual(given.expected);
+  });
+
+  it.each([
+    { operation: "rotate", sentMs: 11_000, expected: [] },
+    { operation: "rotate", sentMs: 1_000, expected: ["I2"] },
+    { operation: "log-in", sentMs: 11_000, expected: ["I1", "R1", "I2"] },
+  ] as const)("a token accepted after $operation at $sentMs ms breaks $expected", (given) => {
+    const about = { ticket: ticket("t1"), result: { ticket: ticket("t2") } };
+    const history = [
+      ...CREATED,
+      ...call(given.operation, given.sentMs, about),
+      told("t1", "rotated", 12_000),
+      told("t1", "valid", 30_000),
+    ];
+
+    expect(broken(history, lossy)).toEqual(given.expected);
+  });
+});
+
 describe("a broken promise is", () => {
   it("a stale acceptance", () => {
     const history = [...CREATED, ...revoked(1_000), told("t1", "valid from memory", 9_000)];
