@@ -118,6 +118,14 @@ describe("clients that send more than the budget", () => {
     await eventually(() => limitOf(first) === 32 && limitOf(second) === 32);
   });
 
+  it("lose no call on many connections, which the instance reads in batches", async () => {
+    await start({ callsInFlightMax: 1000, streamsPerConnectionMax: 8, queueDelayTargetMs: 10 });
+    while (connections.length < 100) await open();
+    const codes = await Promise.all(connections.flatMap((each) => validate(each, 30)));
+
+    expect(new Set(codes)).toEqual(new Set([status.OK]));
+  });
+
   it("get OVERLOADED for a call that spends half of its deadline in the queue", async () => {
     await start({});
     const codes = await Promise.all(validate(await open(), 200, { "grpc-timeout": "1n" }));

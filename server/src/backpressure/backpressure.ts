@@ -68,11 +68,12 @@ export class Backpressure {
   readonly queue: CallQueue;
   readonly #limits: BackpressureLimits;
   readonly #clock: Clock;
-  readonly #streamLimits = new WeakMap<ServerHttp2Session, StreamLimit>();
+  readonly #streamLimits = new Map<ServerHttp2Session, StreamLimit>();
   /** The limits that each sample checks for a raise. */
   readonly #tight = new Set<StreamLimit>();
   #outstanding = 0;
-  #hasFlooded = false;
+  /** The number of samples since the last one that saw a flood. */
+  #calmSamples = Infinity;
 
   constructor(limits: BackpressureLimits, clock: Clock) {
     this.#limits = limits;
@@ -81,27 +82,54 @@ export class Backpressure {
     this.queue = new CallQueue(clock);
   }
 
+  /** Starts tracking a connection, before its first call. */
+  open(session: ServerHttp2Session): StreamLimit {
+    const { streamsPerConnectionMax, queueDelayTargetMs } = this.#limits;
+    const batching = { queue: this.queue, queueDelayTargetMs };
+    const limit = new StreamLimit(session, streamsPerConnectionMax, batching);
+    this.#streamLimits.set(session, limit);
+    session.once("close", () => this.#streamLimits.delete(session));
+    return limit;
+  }
+
   /** Counts a call towards its connection's limit, and starts it now or queues it. */
   admit(call: ArrivingCall): void {
     const { stream, kind } = call;
     // grpc-js has not added its listener yet, and an unhandled error would end the process.
     stream.on("error", ignore);
     if (isOver(stream)) return;
-    const limit = this.#limitOf(stream.session as ServerHttp2Session);
+    const session = stream.session as ServerHttp2Session;
+    const limit = this.#streamLimits.get(session) ?? this.open(session);
     limit.callerKey = call.callerKey;
     if (kind === "budgeted" && this.#isRefusing(limit) && this.#isOverShare(limit)) {
       call.refuse();
       return;
     }
     this.#count(call, limit);
-    if (kind !== "budgeted" || this.queue.tryStart(1)) {
+    if (kind !== "budgeted") {
+      call.start();
+      return;
+    }
+    const { reads } = limit;
+    const timeoutMs = timeoutOf(call);
+    reads.timeoutMs = timeoutMs;
+    if (reads.takePrepaid()) {
+      this.queue.addPrepaid(() => {
+        if (!isOver(stream)) call.start();
+      });
+      return;
+    }
+    if (this.queue.tryStart(1)) {
+      reads.waitedMs = 0;
       call.start();
       return;
     }
     this.queue.add(call.callerKey, {
       cost: 1,
-      arrivedAtMs: this.#clock.monotonicMs(),
-      start: (waitedMs) => !isOver(stream) && startLate(call, waitedMs),
+      start: (waitedMs) => {
+        reads.waitedMs = waitedMs;
+        return !isOver(stream) && startLate(call, waitedMs, timeoutMs);
+      },
       refuse: () => {
         if (!isOver(stream)) call.refuse();
       },
@@ -113,7 +141,7 @@ export class Backpressure {
     const { queueDelayTargetMs, storeWaitMaxMs } = this.#limits;
     const ownRatio = Math.max(this.queue.delayMs, eventLoopMs) / queueDelayTargetMs;
     this.budget.adapt(Math.max(ownRatio, storeMs / (storeWaitMaxMs * STORE_FRACTION)));
-    this.#hasFlooded = false;
+    this.#calmSamples += 1;
     for (const limit of this.#tight) {
       this.#advertise(limit, false);
       if (!limit.isTight) this.#tight.delete(limit);
@@ -130,23 +158,47 @@ export class Backpressure {
       }
       limit.open[kind] -= 1;
       this.#outstanding -= slots;
+      if (kind === "budgeted") this.#pause(limit);
       // A stream that has waited is in V8's old generation. Its listeners would keep the rest of
       // the call alive until a full garbage collection.
       stream.removeAllListeners().on("error", ignore);
     });
+    const { carried } = limit;
+    // The connection may have been limited as an idle one.
+    if (kind !== "budgeted" && !carried.budgeted && !carried.others) limit.restore();
+    carried[kind === "budgeted" ? kind : "others"] = true;
     if (kind === "budgeted") this.budget.use(limit);
     const isFlood = this.#outstanding >= FLOOD_CALLS;
-    if (isFlood && !this.#hasFlooded) {
-      // A flood can delay the next sample by a second, so do not wait for it.
-      this.#hasFlooded = true;
-      this.budget.divide();
-    }
+    if (isFlood && this.#calmSamples > 0) this.#onFlood();
     this.#advertise(limit, kind === "budgeted" && (isFlood || limit.isFull));
     if (limit.isTight) this.#tight.add(limit);
   }
 
+  /**
+   * A flood can delay the next sample by a second, so this does not wait for it. When a flood begins,
+   * the connections that seem idle may have any number of unread calls. Once their limits are
+   * lowered, HTTP/2 refuses the surplus without creating a stream for it.
+   */
+  #onFlood(): void {
+    this.budget.divide();
+    if (this.#calmSamples > 1 && this.#limits.queueDelayTargetMs > 0) {
+      const slots = Math.floor(FLOOD_CALLS / this.#streamLimits.size);
+      for (const limit of this.#streamLimits.values()) {
+        if (limit.open.budgeted === 0 && !limit.carried.others) limit.lower(slots);
+      }
+    }
+    this.#calmSamples = 0;
+  }
+
+  /** A client that cancels calls is not paused, because refusals must reach it quickly. */
+  #pause(limit: StreamLimit): void {
+    const isExempt = limit.carried.others || this.#isRefusing(limit);
+    limit.reads.pause(limit.callerKey, isExempt ? Infinity : this.budget.slotsOf(limit.callerKey));
+    if (limit.reads.size > 0) this.#advertise(limit, false);
+  }
+
   #advertise(limit: StreamLimit, mayLower: boolean): void {
-    const slots = this.budget.slotsOf(limit.callerKey);
+    const slots = Math.max(this.budget.slotsOf(limit.callerKey), limit.reads.size);
     limit.advertise(this.#isRefusing(limit) ? 2 * slots : slots, mayLower);
   }
 
@@ -155,18 +207,9 @@ export class Backpressure {
   }
 
   /** Half of the connection's streams stay free, so that the client can send the surplus. */
-  #isOverShare({ outstanding, callerKey }: StreamLimit): boolean {
+  #isOverShare({ open, callerKey }: StreamLimit): boolean {
     const { streamsPerConnectionMax } = this.#limits;
-    return outstanding >= Math.min(this.budget.slotsOf(callerKey), streamsPerConnectionMax / 2);
-  }
-
-  #limitOf(session: ServerHttp2Session): StreamLimit {
-    let limit = this.#streamLimits.get(session);
-    if (limit === undefined) {
-      limit = new StreamLimit(session, this.#limits.streamsPerConnectionMax);
-      this.#streamLimits.set(session, limit);
-    }
-    return limit;
+    return open.budgeted >= Math.min(this.budget.slotsOf(callerKey), streamsPerConnectionMax / 2);
   }
 }
 
@@ -174,9 +217,7 @@ export class Backpressure {
  * Starts a call that has waited, with the wait deducted from its deadline. A call that has used up
  * half of its time is refused instead. Otherwise a long queue would answer every call too late.
  */
-function startLate(call: ArrivingCall, waitedMs: number): boolean {
-  const [, amount, unit = ""] = /^(\d{1,8})(\w)$/.exec(String(call.headers["grpc-timeout"])) ?? [];
-  const timeoutMs = Number(amount) * (TIMEOUT_UNITS_MS[unit] ?? NaN);
+function startLate(call: ArrivingCall, waitedMs: number, timeoutMs: number): boolean {
   if (waitedMs > timeoutMs / 2) {
     call.refuse();
     return false;
@@ -185,6 +226,13 @@ function startLate(call: ArrivingCall, waitedMs: number): boolean {
   if (timeoutMs < 1e8) call.headers["grpc-timeout"] = `${Math.floor(timeoutMs - waitedMs)}m`;
   call.start();
   return true;
+}
+
+/** Returns a call's timeout in ms, or Infinity if it has no valid one. */
+function timeoutOf({ headers }: ArrivingCall): number {
+  const [, amount, unit = ""] = /^(\d{1,8})(\w)$/.exec(String(headers["grpc-timeout"])) ?? [];
+  const unitMs = TIMEOUT_UNITS_MS[unit];
+  return unitMs === undefined ? Infinity : Number(amount) * unitMs;
 }
 
 /** True if the client has cancelled the call, or the call was reset. */

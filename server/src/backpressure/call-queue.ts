@@ -18,9 +18,8 @@ const DROPPED_COST = 0.125;
 /** The maximum total cost of the waiting calls. */
 const WAITING_MAX = 4096;
 
-/** A call or stream message that has arrived but has not started. */
+/** A call, a stream message or a paused connection that waits for its turn. */
 interface WaitingCall {
-  readonly arrivedAtMs: number;
   /** The number of unary calls that it counts as. */
   readonly cost: number;
   /** Starts the call. Returns false if it was dropped instead, because it is too late. */
@@ -29,11 +28,24 @@ interface WaitingCall {
   refuse(): void;
 }
 
+interface Entry {
+  readonly call: WaitingCall;
+  readonly arrivedAtMs: number;
+}
+
+/** The waiting calls of one caller, oldest first. */
+interface CallerQueue {
+  readonly calls: Yallist<Entry>;
+  /** The number of turns that the caller passes, because its last entry counted as several. */
+  debt: number;
+}
+
 /** A bounded queue of calls that is fair among callers. */
 export class CallQueue {
   readonly #clock: Clock;
   /** The waiting calls of each caller that has any. The first caller's turn is next. */
-  readonly #waiting = new Map<string, Yallist<WaitingCall>>();
+  readonly #waiting = new Map<string, CallerQueue>();
+  readonly #prepaid: (() => void)[] = [];
   #size = 0;
   #startedInTurn = 0;
   #isScheduled = false;
@@ -47,12 +59,17 @@ export class CallQueue {
     return this.#size;
   }
 
+  /** True if the queue is three quarters full. */
+  get isCrowded(): boolean {
+    return this.#size > WAITING_MAX * 0.75;
+  }
+
   /** How long the oldest waiting call has waited, in ms. */
   get delayMs(): number {
     const nowMs = this.#clock.monotonicMs();
     let oldestMs = nowMs;
-    for (const { head } of this.#waiting.values()) {
-      oldestMs = Math.min(oldestMs, head?.value.arrivedAtMs ?? nowMs);
+    for (const { calls } of this.#waiting.values()) {
+      oldestMs = Math.min(oldestMs, calls.head?.value.arrivedAtMs ?? nowMs);
     }
     return nowMs - oldestMs;
   }
@@ -65,28 +82,38 @@ export class CallQueue {
     return true;
   }
 
+  /**
+   * Starts a call for which its connection has already waited. It starts at the end of this turn,
+   * because calls run a seventh faster in one sequence than between the reads of sockets.
+   */
+  addPrepaid(start: () => void): void {
+    this.#prepaid.push(start);
+    this.#schedule();
+  }
+
   /** Queues a call. If the queue is full, the caller with the most calls loses its oldest. */
   add(callerKey: string, call: WaitingCall): void {
-    const calls = this.#waiting.get(callerKey) ?? new Yallist();
-    calls.push(call);
-    this.#waiting.set(callerKey, calls);
+    const ofCaller = this.#waiting.get(callerKey) ?? { calls: new Yallist(), debt: 0 };
+    ofCaller.calls.push({ call, arrivedAtMs: this.#clock.monotonicMs() });
+    this.#waiting.set(callerKey, ofCaller);
     this.#size += call.cost;
     this.#schedule();
     while (this.#size > WAITING_MAX) {
-      const longest = [...this.#waiting].reduce((a, b) => (b[1].length > a[1].length ? b : a));
-      this.#take(...longest)?.refuse();
+      const longest = [...this.#waiting].reduce((a, b) =>
+        b[1].calls.length > a[1].calls.length ? b : a,
+      );
+      this.#take(...longest)?.call.refuse();
     }
   }
 
-  /** Removes a caller's oldest call, and moves the caller behind the others. */
-  #take(callerKey: string, calls: Yallist<WaitingCall>): WaitingCall | undefined {
-    this.#waiting.delete(callerKey);
-    if (calls.length > 1) this.#waiting.set(callerKey, calls);
+  /** Removes a caller's oldest call. */
+  #take(callerKey: string, { calls }: CallerQueue): Entry | undefined {
     const { head } = calls;
     // `shift` leaves the node linked. One dead node in V8's old generation would then keep every
     // later call alive until a full garbage collection.
     if (head !== undefined) calls.removeNode(head);
-    this.#size -= head?.value.cost ?? 0;
+    if (calls.length === 0) this.#waiting.delete(callerKey);
+    this.#size -= head?.value.call.cost ?? 0;
     return head?.value;
   }
 
@@ -97,13 +124,18 @@ export class CallQueue {
   }
 
   readonly #endTurn = (): void => {
+    for (const start of this.#prepaid.splice(0)) start();
     const nowMs = this.#clock.monotonicMs();
-    // The iteration also visits the entries that `take` appends.
-    for (const [callerKey, calls] of this.#waiting) {
+    // Each caller moves behind the others, where the iteration visits it again.
+    for (const [callerKey, ofCaller] of this.#waiting) {
       if (this.#startedInTurn >= CALLS_PER_TURN) break;
-      const call = this.#take(callerKey, calls);
-      const isStarted = call?.start(nowMs - call.arrivedAtMs) === true;
-      this.#startedInTurn += isStarted ? call.cost : DROPPED_COST;
+      this.#waiting.delete(callerKey);
+      this.#waiting.set(callerKey, ofCaller);
+      ofCaller.debt -= 1;
+      const entry = ofCaller.debt > 0 ? undefined : this.#take(callerKey, ofCaller);
+      if (entry === undefined) continue;
+      ofCaller.debt = entry.call.start(nowMs - entry.arrivedAtMs) ? entry.call.cost : DROPPED_COST;
+      this.#startedInTurn += ofCaller.debt;
     }
     this.#startedInTurn = 0;
     this.#isScheduled = false;

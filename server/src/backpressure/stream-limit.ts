@@ -1,5 +1,6 @@
 import type { ServerHttp2Session } from "node:http2";
 
+import { BatchedReads, type BatchingParts } from "./batched-reads.js";
 import type { Consumer } from "./concurrency-budget.js";
 
 /*
@@ -26,19 +27,23 @@ export class StreamLimit implements Consumer {
   /** The time until which surplus calls are refused instead of held back. */
   refusesUntilMs = -Infinity;
   readonly open: Record<CallKind, number> = { budgeted: 0, priority: 0, "long-lived": 0 };
+  /** The kinds of calls that the connection has carried. */
+  readonly carried = { budgeted: false, others: false };
+  readonly reads: BatchedReads;
   readonly #session: ServerHttp2Session;
   readonly #max: number;
   #advertised: number;
 
   /** `max` is `streams_per_connection_max`, which the connection's first SETTINGS frame had. */
-  constructor(session: ServerHttp2Session, max: number) {
+  constructor(session: ServerHttp2Session, max: number, batching: BatchingParts) {
+    this.reads = new BatchedReads(session, batching);
     this.#session = session;
     this.#max = max;
     this.#advertised = max;
   }
 
   get outstanding(): number {
-    return this.open.budgeted;
+    return Math.max(this.open.budgeted, this.reads.size);
   }
 
   /** True if the client has as many calls open as it may. */
@@ -57,10 +62,23 @@ export class StreamLimit implements Consumer {
     const { priority, "long-lived": longLived } = this.open;
     const limit = Math.max(longLived + 1, Math.min(this.#max, longLived + priority + slots));
     if (limit === this.#advertised || (limit < this.#advertised && !mayLower)) return;
-    const session = this.#session;
     // Node destroys a connection that has ten unacknowledged SETTINGS frames.
-    if (session.destroyed || session.pendingSettingsAck) return;
+    if (!this.#session.pendingSettingsAck) this.#send(limit);
+  }
+
+  /** Lowers the limit of an idle connection, if it is higher than `slots`. */
+  lower(slots: number): void {
+    this.advertise(Math.min(slots, this.#advertised), true);
+  }
+
+  /** Restores the full limit at once, even for calls that have already arrived. */
+  restore(): void {
+    if (this.#advertised < this.#max) this.#send(this.#max);
+  }
+
+  #send(limit: number): void {
+    if (this.#session.destroyed) return;
     this.#advertised = limit;
-    session.settings({ maxConcurrentStreams: limit });
+    this.#session.settings({ maxConcurrentStreams: limit });
   }
 }

@@ -62,7 +62,7 @@ const definitions = {
     max: 10_000,
     unit: "The time that calls wait inside the instance before they are processed",
     meaning:
-      "[Backpressure](#backpressure) lowers the number of calls and stream items that clients may send at once, so that the rest wait in the clients",
+      "[Backpressure](#backpressure) lowers the number of calls and stream items that clients may send at once, so that the rest wait in the clients. Unary calls on hundreds of connections wait longer",
   },
   metadataBytesMax: {
     default: 8192,

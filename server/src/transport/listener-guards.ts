@@ -96,6 +96,7 @@ function guardConnections(listener: Http2Server, parts: ListenerGuards): void {
   });
   listener.prependListener("session", (session: ServerHttp2Session) => {
     connections.begin(session);
+    parts.backpressure.open(session);
     session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
   });
   listener.updateSettings({ maxHeaderListSize: parts.headBytesMax });

@@ -166,7 +166,7 @@ class ItemReader {
       for (const item of items)
         this.#reject(this.#open(item, arrivedAtMs), overload.shed(ITEM_PATH));
     };
-    queue.add(this.#identity.callerKey, { arrivedAtMs, cost, start, refuse });
+    queue.add(this.#identity.callerKey, { cost, start, refuse });
   }
 
   /** Throws if a message violates the stream's protocol. None of its items is then processed. */

@@ -33,6 +33,7 @@ beforeEach(async () => {
   refused = [];
   onArrival = () => undefined;
   server = createServer({ settings: { maxConcurrentStreams: 256 } });
+  server.on("session", (session) => backpressure.open(session));
   server.on("stream", (stream, headers) => {
     // Uses up the turn's starts, so that the call has to wait.
     if (headers[":path"] === "/queued") while (backpressure.queue.tryStart(1));
@@ -104,19 +105,51 @@ describe("a connection's stream limit", () => {
   });
 
   it("falls at once in a flood, except on a connection that carries only revocations", async () => {
-    const revoker = await open();
+    const [idle, revoker] = [await open(), await open()];
     for (let count = 1; count <= 10; count += 1) {
       send(await open(), 102);
       await eventually(() => started.length === count * 102);
     }
     const last = await open();
     send(last, 4);
+    await eventually(() => started.length === 1024);
+    // The 13 connections divide 1,024 calls, because any of them may have unread calls.
+    expect(await limitOf(idle)).toBe(78);
     send(revoker, 256, { ":path": "/revoke" });
     await eventually(() => started.length === 1024 + 256);
 
     // Ten connections share what the last one leaves of the budget of 1,843.
     expect(await limitOf(last)).toBe(183);
     expect(await limitOf(revoker)).toBe(256);
+  });
+});
+
+describe("a connection with few slots whose call has waited in the queue", () => {
+  it.each([
+    { outcome: "is paused", other: "/validate", batch: 9 },
+    { outcome: "is not paused after a revocation", other: "/revoke", batch: 0 },
+  ])("$outcome", async ({ other, batch }) => {
+    const limits = { ...resolveLimits({}, { hasCallers: false }), callsInFlightMax: 20 };
+    backpressure = new Backpressure(limits, clock);
+    const client = await open();
+    onArrival = () => {
+      clock.advance(100);
+    };
+    send(client, 1, { ":path": other });
+    send(client, 1, { ":path": "/queued" });
+    await eventually(() => started.length === 2);
+
+    const stream = started[1]?.stream;
+    stream?.respond({}, { endStream: true });
+    const queued = await new Promise((resolve) => {
+      stream?.once("close", () => {
+        resolve(backpressure.queue.size);
+      });
+    });
+    expect(queued).toBe(batch);
+
+    send(client, 2);
+    await eventually(() => started.length === 4);
   });
 });
 

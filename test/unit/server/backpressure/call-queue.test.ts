@@ -18,12 +18,13 @@ beforeEach(() => {
 });
 
 function arrive(caller: string, count: number, cost = 1): void {
+  // The queue keeps running after its test, so its calls must not record into the next test's list.
+  const record = started;
   for (let index = 0; index < count; index += 1) {
     const name = `${caller} ${index}`;
     const call = {
       cost,
-      arrivedAtMs: clock.monotonicMs(),
-      start: () => caller !== "late" && started.push(name) > 0,
+      start: () => caller !== "late" && record.push(name) > 0,
       refuse: () => refused.push(name),
     };
     if (queue.tryStart(cost)) call.start();
@@ -51,6 +52,16 @@ describe("the call queue", () => {
     await nextTurn();
 
     expect(started.slice(64, 68)).toEqual(["flood 64", "shop 0", "flood 65", "shop 1"]);
+  });
+
+  it("gives a caller with large entries no more than a caller with single calls", async () => {
+    arrive("flood", 16 + 2, 4);
+    arrive("shop", 8);
+    await nextTurn();
+    await nextTurn();
+
+    const callers = started.slice(16).map((name) => name.split(" ")[0]);
+    expect(callers.slice(0, 10).join(" ")).toBe("flood shop shop shop shop ".repeat(2).trim());
   });
 
   it("refuses the oldest calls of the caller with the most when it is full", () => {
