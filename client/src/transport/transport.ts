@@ -400,6 +400,8 @@ export interface OutgoingValidation {
   readonly partition: number;
   /** The time from now until it fails with `timeout`, in ms, including queueing and retries. */
   readonly deadlineMs: number;
+  /** Returns false if the cache can now serve the request. It is then rejected instead of sent. */
+  readonly isNeeded: () => boolean;
   /** Called just before each attempt is written. The response belongs to the last one (P-112). */
   readonly onSend: () => void;
   /** Called with a response that arrives after the request has failed with `timeout`. */

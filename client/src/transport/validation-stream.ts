@@ -151,7 +151,7 @@ export class ValidationStream {
     while (bytes < MESSAGE_BYTES_MAX) {
       const item = backlog.take(this, nowMs);
       if (item === undefined) break;
-      if (item.endsAtMs <= nowMs) {
+      if (item.endsAtMs <= nowMs || !item.outgoing.isNeeded()) {
         item.reject(expiredInQueue(item));
         continue;
       }

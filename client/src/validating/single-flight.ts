@@ -7,6 +7,8 @@ export interface Sending {
   readonly key: string;
   /** Undefined while the validation is queued. */
   request: PendingValidation | undefined;
+  /** True if the request was withdrawn from the queue, because it had become a cache hit. */
+  isWithdrawn: boolean;
 }
 
 /** A response from the authority, with the request that it belongs to. */

@@ -200,8 +200,13 @@ export class Validator {
       if (flight === undefined) return this.#unanswered(asked, this.#tooManyCalls);
       const { signal } = asked;
       const outcome = await (signal ? unlessAborted(flight.outcome, signal) : flight.outcome);
-      if ("error" in outcome) return this.#unanswered(asked, outcome.error);
-      const answer = this.#judge(asked, flight, outcome);
+      if ("error" in outcome && !flight.sending.isWithdrawn) {
+        return this.#unanswered(asked, outcome.error);
+      }
+      const answer =
+        "error" in outcome
+          ? (this.#fromMemory(asked, instantOf(this.#clock)) ?? "ask-again")
+          : this.#judge(asked, flight, outcome);
       if (answer !== "ask-again") return answer;
       if (requests >= REQUESTS_MAX) return this.#unanswered(asked, unusableAnswers(requests));
     }
@@ -258,7 +263,7 @@ export class Validator {
     const known = this.#flights.find(key, (request) => cache.isJoinable(request));
     if (known !== undefined && asked.minRevision === undefined) return known;
     if (this.#flights.count >= options.inFlightMax) return undefined;
-    const sending: Sending = { key, request: undefined };
+    const sending: Sending = { key, request: undefined, isWithdrawn: false };
     // A call with conditions counts as activity only after the conditions have passed.
     const touch = asked.touch && asked.conditions === undefined;
     const flight = { sending, touch, outcome: this.#fly(asked, sending, touch) };
@@ -275,6 +280,10 @@ export class Validator {
       call: { tenantId, anyTenant, token, followed: nameOf(asked), touch, minRevision },
       partition: partitionOf(asked.sessionId),
       deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2),
+      isNeeded: () => {
+        sending.isWithdrawn = this.#isHit(asked);
+        return !sending.isWithdrawn;
+      },
       onSend: () => {
         sending.request = cache.ask(asked.sessionId, instantOf(this.#clock));
       },
@@ -297,6 +306,14 @@ export class Validator {
         return { error };
       },
     );
+  }
+
+  /** After an outage, a renewed lease turns most of the queued validations into cache hits. */
+  #isHit(asked: ValidationInput): boolean {
+    const now = instantOf(this.#clock);
+    const hit = this.#parts.cache.hit(asked, now);
+    if (hit.kind !== "hit") return false;
+    return !asked.touch || !this.#isNearIdle(hit.entry.facts, ageMs(hit.entry.sentAt, now));
   }
 
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */

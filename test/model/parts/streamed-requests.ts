@@ -73,6 +73,7 @@ export class StreamedRequests {
         call: { tenantId: "", token: String(slot), touch: false, minRevision: undefined },
         partition: 0,
         deadlineMs: 1,
+        isNeeded: () => true,
         onSend: () => this.captures.set(slot, capture()),
         onLate: fail,
       },
