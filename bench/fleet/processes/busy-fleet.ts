@@ -15,8 +15,6 @@ interface Load {
   readonly durationMs: number;
   /** Counts from the time at which a validation is due, not from when it is issued. */
   readonly deadlineMs: number;
-  /** A validation that cannot be issued this soon after it is due is skipped, and is not served. */
-  readonly lateMaxMs: number;
   readonly intervalMs: number;
 }
 
@@ -35,7 +33,7 @@ function pick<Item>(items: readonly Item[]): Item {
 
 const calls = {
   /** Returns, for each interval, the share of the validations due in it that were served. */
-  async offer({ sessions, perSecond, durationMs, deadlineMs, lateMaxMs, intervalMs }: Load) {
+  async offer({ sessions, perSecond, durationMs, deadlineMs, intervalMs }: Load) {
     const served = new Array<number>(durationMs / intervalMs).fill(0);
     let wrong = 0;
     const startMs = sharedMs();
@@ -56,7 +54,8 @@ const calls = {
     for (let index = 0, due = 0; index < count;) {
       await (index < due ? nextTurn() : sleep(1));
       const nowMs = performance.now() - localStartMs;
-      index = Math.max(index, Math.ceil(((nowMs - lateMaxMs) * perSecond) / 1000));
+      // Validations that are already past their deadline are skipped, and are not served.
+      index = Math.max(index, Math.ceil(((nowMs - deadlineMs) * perSecond) / 1000));
       due = Math.min(count, (nowMs * perSecond) / 1000);
       const end = Math.min(due, index + ISSUED_PER_TURN_MAX);
       for (; index < end; index += 1) validate((index * 1000) / perSecond).catch(countWrong);

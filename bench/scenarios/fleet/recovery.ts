@@ -11,7 +11,7 @@ import { startRemote } from "../../fleet/remote.js";
 import { formatNumber } from "../../report/format.js";
 
 const FULL = {
-  rounds: 3,
+  rounds: 5,
   sdks: 40,
   sessions: 2_000,
   perSecond: 20_000,
@@ -30,7 +30,6 @@ const QUICK = {
 };
 /** The SDK's default `deadlineMs`. */
 const DEADLINE_MS = 1_000;
-const LATE_MAX_MS = 500;
 const INTERVAL_MS = 250;
 const SERVED_MIN = 0.95;
 
@@ -74,7 +73,7 @@ export const scenario: Scenario = {
       ],
       notes: [
         `One process runs ${plan.sdks} SDK clients and offers ${formatNumber(plan.perSecond)} validations per second in an open loop, each with a random client and a random one of ${formatNumber(plan.sessions)} sessions. The clients and the authority have default settings. Each round starts new processes, and the load begins when \`ready()\` has resolved. The authority is frozen with SIGSTOP from ${frozen}. ${rounds[0]?.pinning ?? ""}`,
-        `A validation is served if its result is valid and arrives within ${DEADLINE_MS / 1000} s of the time at which it was due. A validation that the generator cannot issue within ${LATE_MAX_MS} ms of that time is skipped and counts as not served. Validations are grouped by due time into intervals of ${INTERVAL_MS} ms, and each figure is the end of the last interval in which less than 95% were served. A fleet that never recovers shows the length of the phase: ${plan.coldMs / 1000} s from cold, or ${plan.resumedMs / 1000} s after the freeze.`,
+        `A validation is served if its result is valid and arrives within ${DEADLINE_MS / 1000} s of the time at which it was due. A validation that the generator cannot issue by then is skipped and counts as not served. Validations are grouped by due time into intervals of ${INTERVAL_MS} ms, and each figure is the end of the last interval in which less than 95% were served. A fleet that never recovers shows the length of the phase: ${plan.coldMs / 1000} s from cold, or ${plan.resumedMs / 1000} s after the freeze.`,
       ],
     };
   },
@@ -104,7 +103,6 @@ async function runRound(bench: Bench, plan: typeof FULL) {
       perSecond: plan.perSecond,
       durationMs: plan.coldMs + plan.frozenMs + plan.resumedMs,
       deadlineMs: DEADLINE_MS,
-      lateMaxMs: LATE_MAX_MS,
       intervalMs: INTERVAL_MS,
     }),
     freeze(),
