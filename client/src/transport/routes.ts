@@ -3,6 +3,7 @@ import type { ChannelCredentials, Client as GrpcClient, ClientOptions } from "@g
 import type { Tracer } from "@opentelemetry/api";
 
 import type { Clock } from "../base/clock.js";
+import type { Logger } from "../base/logger.js";
 import type { Randomness } from "../base/random.js";
 import {
   type ClientCredentials,
@@ -32,6 +33,7 @@ export interface RouteOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly tracer?: Tracer | undefined;
+  readonly logger?: Logger | undefined;
 }
 
 /** The callbacks through which calls in flight learn that their channel was replaced. */
@@ -78,7 +80,7 @@ interface Route<Client> extends Pick<
 
 /** Builds the channels. Each connects when its first call is made. */
 export function openRoutes(options: RouteOptions, listener: RouteListener): Routes {
-  const { target, watchTarget, tracer } = options;
+  const { target, watchTarget, tracer, logger } = options;
   const factory = new RouteFactory(options);
   const Class = SessionServiceClient;
   const calls = factory.open({ Class, isShared: true, extra: WIDE_WINDOW });
@@ -111,7 +113,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
     },
   });
   return {
-    calls: { ...calls, tracer },
+    calls: { ...calls, tracer, logger },
     revocations: { ...revocations, tracer },
     syncs,
     watch: {

@@ -9,6 +9,7 @@ import {
 import type { Tracer } from "@opentelemetry/api";
 
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
+import type { Logger } from "../base/logger.js";
 import { activeSpans, detached, startCallSpan } from "../tracing/spans.js";
 import type { OpenCalls } from "./open-calls.js";
 import type { RedialingChannel } from "./redialing-channel.js";
@@ -52,6 +53,7 @@ export interface CallParts<Client extends AnyClient> {
   readonly retries: RetryContext;
   /** Only calls to SessionService are traced, so the others have no tracer. */
   readonly tracer?: Tracer | undefined;
+  readonly logger?: Logger | undefined;
 }
 
 /** Makes a unary call, and retries it if it fails with UNAVAILABLE. */

@@ -123,6 +123,7 @@ export class ValidationQueue {
       },
       onResponse: () => {
         this.#wasDropped = false;
+        this.#unaryUntilMs = -Infinity;
         this.#flushSoon();
       },
       onEnd: (ended, end) => {
@@ -166,6 +167,12 @@ export class ValidationQueue {
     this.#flushSoon();
     const pauseMs = wasAccepted ? 0 : this.#pauseMsAfter(error);
     if (pauseMs > 0) {
+      if (this.#unaryUntilMs === -Infinity) {
+        this.#parts.logger?.info(
+          "the validation stream was refused; cache misses use unary calls until it is accepted",
+          { reason: error.reason },
+        );
+      }
       this.#unaryUntilMs = this.#clock.monotonicMs() + pauseMs;
       for (const item of items) this.#sendUnary(item);
     } else if (items.length > 0) {

@@ -33,7 +33,7 @@ export async function createStreamBench(
   });
   const bench = await createBench(options, transport);
   const channel = new FakeValidationChannel();
-  const parts = channel.parts(bench.clock);
+  const parts = { ...channel.parts(bench.clock), logger: options.logger };
   const queue = new ValidationQueue(parts, (call, given) => transport.validate(call, given));
   return { ...bench, channel, budget: parts.retries.budget };
 }

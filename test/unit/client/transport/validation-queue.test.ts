@@ -3,6 +3,7 @@ import { status } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { tokenIn, yesTo } from "../support/batching-bench.js";
+import { emptySync, everywhere } from "../support/fake-transport.js";
 import { range } from "../support/fixtures.js";
 import { createStreamBench, failureOf, resultOf } from "../support/stream-bench.js";
 
@@ -227,6 +228,25 @@ describe("the queue (P-114)", () => {
     expect(channel.last.items).toEqual([]);
   });
 
+  it("serves a queued request from the cache if the lease was renewed meanwhile", async () => {
+    const { client, transport, channel, ask, answer, pass } = await start();
+    const cached = await ask(2);
+    await answer(1);
+    transport.syncAt = undefined;
+    await pass(3_100);
+    const uncached = await ask(1);
+    const queued = Promise.all(cached.tokens.map((token) => client.validate(token)));
+    await pass();
+    expect(client.status()).toMatchObject({ state: "jeopardy", inFlight: 3 });
+
+    transport.lastSync.reply.resolve(emptySync(everywhere(0)));
+    await pass();
+    await answer();
+    expect(await queued).toMatchObject(Array(2).fill({ kind: "valid", source: "cache" }));
+    const written = channel.calls.flatMap(({ items }) => items.map((item) => item.request?.token));
+    expect(written.toSorted()).toEqual([...cached.tokens, ...uncached.tokens].toSorted());
+  });
+
   it("leaves credit for other partitions while several are frozen", async () => {
     const { channel, ask, answer, open } = await start();
     await open();
@@ -369,6 +389,26 @@ describe("the fallback to unary calls (P-117)", () => {
     await pass(1);
     await ask(1);
     expect([channel.calls.length, transport.validations.length]).toEqual([2, 21]);
+  });
+
+  it("is logged once, until a stream has been accepted again", async () => {
+    const logger = { info: vi.fn(), warn: vi.fn() };
+    const { channel, ask, open, pass } = await start({ logger });
+    logger.info.mockClear();
+    async function refuse(): Promise<void> {
+      await ask(1);
+      channel.last.fail(status.UNIMPLEMENTED);
+      await pass(60_000);
+    }
+    await refuse();
+    await refuse();
+    expect(logger.info.mock.calls).toEqual([
+      [expect.stringContaining("unary calls"), { reason: "not-implemented" }],
+    ]);
+    await open();
+    await pass(4_000);
+    await refuse();
+    expect(logger.info).toHaveBeenCalledTimes(2);
   });
 
   it("follows two streams in a row that a proxy dropped without a response", async () => {
