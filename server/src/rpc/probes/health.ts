@@ -233,7 +233,8 @@ export class Health {
     log.warn(
       { partitions: this.#latePartitions, forMs, ...unlogged },
       `${isRepeat ? "still not" : "not"} ready: some partitions of the store were unusable for ` +
-        `the last ${readyWithinMs} ms, so health checks return NOT_SERVING; check Redis`,
+        `the last ${readyWithinMs} ms, so health checks return NOT_SERVING; check Redis, ` +
+        "unless this process was paused",
     );
   }
 }

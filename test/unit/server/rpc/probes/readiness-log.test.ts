@@ -45,7 +45,7 @@ describe("readiness logging", () => {
     expect(told()).toEqual([
       READY,
       "warn not ready: some partitions of the store were unusable for the last 1000 ms, " +
-        "so health checks return NOT_SERVING; check Redis",
+        "so health checks return NOT_SERVING; check Redis, unless this process was paused",
       READY,
     ]);
     expect(log.entries[1]?.fields).toEqual({ partitions: 1, forMs: 0 });
