@@ -53,6 +53,12 @@ const STORE_FRACTION = 0.25;
  */
 const REFUSING_MS = 1000;
 
+/**
+ * With fewer slots, there are too many connections to refuse their surplus. Clients that retry at
+ * once would fill every turn of the event loop with refusals.
+ */
+const REFUSING_SLOTS_MIN = 4;
+
 const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
   M: 60_000,
@@ -124,7 +130,7 @@ export class Backpressure {
       call.start();
       return;
     }
-    this.queue.add(call.callerKey, {
+    this.queue.add(limit.queueKey, {
       cost: 1,
       start: (waitedMs) => {
         reads.waitedMs = waitedMs;
@@ -154,7 +160,7 @@ export class Backpressure {
     this.#outstanding += slots;
     stream.on("close", () => {
       if (kind === "budgeted" && stream.rstCode === constants.NGHTTP2_CANCEL && limit.isFull) {
-        limit.refusesUntilMs = this.#clock.monotonicMs() + REFUSING_MS;
+        limit.cancelledAtMs = this.#clock.monotonicMs();
       }
       limit.open[kind] -= 1;
       this.#outstanding -= slots;
@@ -190,10 +196,10 @@ export class Backpressure {
     this.#calmSamples = 0;
   }
 
-  /** A client that cancels calls is not paused, because refusals must reach it quickly. */
+  /** A client that cancels calls is not paused, because that would delay its calls further. */
   #pause(limit: StreamLimit): void {
-    const isExempt = limit.carried.others || this.#isRefusing(limit);
-    limit.reads.pause(limit.callerKey, isExempt ? Infinity : this.budget.slotsOf(limit.callerKey));
+    const isExempt = limit.carried.others || this.#isCancelling(limit);
+    limit.reads.pause(limit.queueKey, isExempt ? Infinity : this.budget.slotsOf(limit.callerKey));
     if (limit.reads.size > 0) this.#advertise(limit, false);
   }
 
@@ -202,8 +208,12 @@ export class Backpressure {
     limit.advertise(this.#isRefusing(limit) ? 2 * slots : slots, mayLower);
   }
 
-  #isRefusing({ refusesUntilMs }: StreamLimit): boolean {
-    return this.#clock.monotonicMs() < refusesUntilMs;
+  #isCancelling({ cancelledAtMs }: StreamLimit): boolean {
+    return this.#clock.monotonicMs() - cancelledAtMs < REFUSING_MS;
+  }
+
+  #isRefusing(limit: StreamLimit): boolean {
+    return this.#isCancelling(limit) && this.budget.slotsOf(limit.callerKey) >= REFUSING_SLOTS_MIN;
   }
 
   /** Half of the connection's streams stay free, so that the client can send the surplus. */

@@ -78,7 +78,7 @@ export class BatchedReads {
    * Pauses a connection that has `slots` of its own until its next turn, if batching helps. Call it
    * when a call has ended, so that a lone call never waits for its own request body.
    */
-  pause(callerKey: string, slots: number): void {
+  pause(queueKey: string, slots: number): void {
     if (!this.#isPaused) {
       this.#prepaid = 0;
       this.size = this.#nextSize(slots);
@@ -88,7 +88,7 @@ export class BatchedReads {
     this.#handle?.readStop?.();
     if (this.#isPaused) return;
     this.#isPaused = true;
-    this.#parts.queue.add(callerKey, {
+    this.#parts.queue.add(queueKey, {
       cost: this.size,
       start: (waitedMs) => {
         this.waitedMs = waitedMs;

@@ -24,8 +24,8 @@ export type CallKind = "budgeted" | "priority" | "long-lived";
 /** The stream limit of one connection. */
 export class StreamLimit implements Consumer {
   callerKey = "";
-  /** The time until which surplus calls are refused instead of held back. */
-  refusesUntilMs = -Infinity;
+  /** When the client last cancelled a call while the connection was full. */
+  cancelledAtMs = -Infinity;
   readonly open: Record<CallKind, number> = { budgeted: 0, priority: 0, "long-lived": 0 };
   /** The kinds of calls that the connection has carried. */
   readonly carried = { budgeted: false, others: false };
@@ -44,6 +44,14 @@ export class StreamLimit implements Consumer {
 
   get outstanding(): number {
     return Math.max(this.open.budgeted, this.reads.size);
+  }
+
+  /**
+   * The key under which the connection takes turns in the call queue. Connections that may be paused
+   * wait long, so they queue apart from the same caller's validation streams and SDK calls.
+   */
+  get queueKey(): string {
+    return this.carried.others ? this.callerKey : `${this.callerKey}\0unary`;
   }
 
   /** True if the client has as many calls open as it may. */

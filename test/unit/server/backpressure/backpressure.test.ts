@@ -172,6 +172,25 @@ describe("a client that cancels a call on a full connection", () => {
     send(client, 100);
     await eventually(() => started.length === before + 100);
   });
+
+  it("is not refused if it has so few slots that refusals would crowd out other calls", async () => {
+    const limits = { ...resolveLimits({}, { hasCallers: false }), callsInFlightMax: 7 };
+    backpressure = new Backpressure(limits, clock);
+    const client = await open();
+    const expired = client.request({ ":path": "/validate" }).on("error", () => undefined);
+    send(client, 255 + 20);
+    await eventually(() => started.length === 256);
+    expect(await limitOf(client)).toBe(3);
+
+    expired.close(constants.NGHTTP2_CANCEL);
+    await eventually(() => {
+      for (const { stream } of started.slice(1)) {
+        if (!stream.headersSent && !stream.destroyed) stream.respond({}, { endStream: true });
+      }
+      return started.length + refused.length === 276;
+    });
+    expect(refused).toEqual([]);
+  });
 });
 
 describe("a queued call", () => {
@@ -189,6 +208,21 @@ describe("a queued call", () => {
     const timeouts = started.map(({ timeout }) => timeout);
     expect(timeouts).toEqual(["1400m", "900m", "99999999H", "soon", undefined]);
     expect(refused).toEqual(["1000m"]);
+  });
+
+  it("does not delay a stream message of its caller", async () => {
+    const order: number[] = [];
+    let arrived = 0;
+    onArrival = () => {
+      arrived += 1;
+      if (arrived < 100) return;
+      const start = () => order.push(backpressure.queue.size) > 0;
+      backpressure.queue.add("shop", { cost: 1, start, refuse: () => undefined });
+    };
+    send(await open(), 100, { ":path": "/queued" });
+    await eventually(() => order.length === 1);
+
+    expect(order[0]).toBeGreaterThan(0);
   });
 
   it("is not started if it was reset meanwhile", async () => {
