@@ -308,6 +308,17 @@ describe("a partition", () => {
     expect(await eventually(async () => await world.outcome(session))).toBe("revoked");
   });
 
+  it("fails a revocation without waiting once Redis has been unreachable for a second", async () => {
+    // A revocation that waited for the other connection would outlast the test.
+    const { proxy, harness, world } = await start({ callsFirstMs: 3_600_000 });
+    const session = await world.create();
+    await proxy.close();
+    await eventually(() => !harness.store.condition().isConnected);
+    await world.elapse(1_001);
+
+    await expect(world.revoke(session)).rejects.toBeInstanceOf(StoreUnavailableError);
+  });
+
   it("is told apart also where its answer to a pull was overtaken by its successor's", async () => {
     const [primary, successor] = [await startServer(), await startServer()];
     const admin = new Redis(successor.url);

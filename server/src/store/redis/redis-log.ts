@@ -29,6 +29,12 @@ const WITNESS_WAITS_MS = [10, 20, 40, 80, 120, 130];
  */
 const CALLS_FIRST_MS = 200;
 
+/**
+ * After this long without Redis, in ms, revocations fail at once instead of waiting for a
+ * connection, so that their clients have time to reach another instance.
+ */
+const DOWN_MS = 1000;
+
 /** With more concurrent revocations than this, a revocation no longer triggers its own pull. */
 const NOTIFYING_MAX = 4;
 
@@ -105,7 +111,9 @@ export class RedisLog implements RevocationLog {
       // Let the `calls` connection reconnect first. It may reveal a new primary while this
       // connection still leads to the old one, where a revocation would be lost.
       const endsAtMs = systemClock.monotonicMs() + (callsFirstMs ?? CALLS_FIRST_MS);
-      await within(endsAtMs, this.#callsAreOpen(partition, endsAtMs));
+      const isDown =
+        !connections.revocations.isConnected && (this.unservedMs()[partition] ?? 0) > DOWN_MS;
+      if (!isDown) await within(endsAtMs, this.#callsAreOpen(partition, endsAtMs));
       await this.#pull(connections.revocations, { partition, from: undefined, limit: 1 });
     });
   }
