@@ -1,12 +1,13 @@
 // Checks that an authority refuses to start on a Redis that fails the preflight check.
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
+import { readNodeState } from "#server/store/redis/doctor/node-state.js";
 import { UnsafeRedisError } from "#server/store/redis/doctor/preflight.js";
 import { SCRIPT_NAMES } from "#server/store/redis/link/scripts.js";
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { type Child, startChild } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
@@ -179,6 +180,19 @@ describe("the store's preflight check of Redis", () => {
       "Redis may not be safe for storing sessions: cannot check its settings (CONFIG is " +
         "denied). Grant the Redis user +config|get in its ACL",
     );
+  });
+
+  it("does not take a lost connection for a denied CONFIG", async () => {
+    const node = new Redis((await startServer(SAFE)).url);
+    const clock = new ManualClock();
+    let readings = 0;
+    // The second reading of the clock comes just before CONFIG.
+    vi.spyOn(clock, "wallMs").mockImplementation(() => {
+      if (++readings === 2) node.disconnect();
+      return 0;
+    });
+
+    await expect(readNodeState(node, clock)).rejects.toThrow("Connection is closed");
   });
 
   it("still refuses an unsafe eviction policy that INFO shows if CONFIG is denied", async () => {

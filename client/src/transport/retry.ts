@@ -75,6 +75,9 @@ export async function withRetries<T>(
     } catch (error) {
       if (!(error instanceof SessionAuthorityError)) throw error;
       isUnknown ||= error.applied === "unknown";
+      if (error.reason === "timeout" && attempts > 1) {
+        error.message += `; this was attempt ${attempts} within a deadline of ${Math.round(deadlineMs)} ms`;
+      }
       if (!error.retryable) throw asKnown(error, isUnknown);
       const hasMoved = await awaitMove(context, error, endsAtMs);
       const isMixed = isStoreFailure(error) && context.ejector.isMixed;

@@ -31,6 +31,25 @@ function pausing(retryAfterMs: number): SessionAuthorityError {
 }
 
 describe("a call", () => {
+  it("names its whole deadline if a retry times out", async () => {
+    const given = surroundings();
+    const message = "no response within 2 ms";
+    const errors = [
+      unavailable(),
+      new SessionAuthorityError({ reason: "timeout", applied: "unknown", message }),
+    ];
+    const failure = withRetries(given, 1_000, () => Promise.reject(errors.shift() as Error)).catch(
+      (error: unknown) => error,
+    );
+    await given.clock.advanceAsync(20);
+    await given.clock.advanceAsync(20);
+
+    expect(await failure).toMatchObject({
+      reason: "timeout",
+      message: `${message}; this was attempt 2 within a deadline of 1000 ms`,
+    });
+  });
+
   it("waits for its channel to leave a failing instance, and is then retried without budget (P-118)", async () => {
     const search = { end: (): void => undefined };
     const ejector = {

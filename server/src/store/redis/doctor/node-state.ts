@@ -1,6 +1,7 @@
 import type { Redis } from "ioredis";
 
 import type { Clock } from "../../../base/clock.js";
+import { replyCode } from "../link/redis-error.js";
 
 /** INFO fields or CONFIG settings, by name. */
 type Settings = ReadonlyMap<string, string>;
@@ -22,14 +23,19 @@ export async function readNodeState(node: Redis, clock: Clock): Promise<NodeStat
   const askedAtMs = clock.wallMs();
   const [seconds, micros] = await node.time();
   const halfwayMs = (askedAtMs + clock.wallMs()) / 2;
-  const config = await node.config("GET", "*").then(parseConfig, () => undefined);
-  const user = await node.acl("WHOAMI").then(String, () => undefined);
+  const config = await node.config("GET", "*").then(parseConfig, ifRefused);
+  const user = await node.acl("WHOAMI").then(String, ifRefused);
   return {
     info,
     config,
     user,
     offsetMs: Number(seconds) * 1000 + Number(micros) / 1000 - halfwayMs,
   };
+}
+
+/** Returns undefined if Redis refused a command. A timeout or disconnect is no refusal. */
+function ifRefused(error: unknown): undefined {
+  if (replyCode(error) === undefined) throw error;
 }
 
 function parseInfo(text: string): Settings {

@@ -57,7 +57,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
     "this Redis node is a read-only replica. Unless a failover is in progress, point the " +
     "Redis URL at the primary",
   SELECT_REFUSED: `Redis refuses to select the database in the URL. ${DATABASE_ADVICE}`,
-  TIMEOUT: "Redis did not reply in time. Check its load and the network",
+  TIMEOUT: "Redis did not reply in time. Check its load, the network and the CPU of this instance",
   TRYAGAIN: "a slot of the Redis cluster is moving to another node",
   WRONGPASS: "Redis rejected the user name or password. Check the Redis URL and the password file",
 };
