@@ -19,7 +19,11 @@ const ROUNDS = 3;
 
 /** The ghz flags of each case, given the instance's capacity. */
 const CASES: Readonly<Record<string, (capacity: number) => string[]>> = {
-  [`${WORKERS} workers`]: () => [`--concurrency=${WORKERS}`],
+  [`${WORKERS} workers`]: () => [`--concurrency=${WORKERS}`, `--connections=${CONNECTIONS}`],
+  [`${WORKERS} workers on 200 connections`]: () => [
+    `--concurrency=${WORKERS}`,
+    "--connections=200",
+  ],
   "A fixed rate of 1.5 × capacity": (capacity) => atRate(1.5 * capacity),
   "A fixed rate of 3 × capacity": (capacity) => atRate(3 * capacity),
 };
@@ -75,14 +79,15 @@ export const scenario: Scenario = {
       ),
       notes: [
         `ghz needs about as much CPU for a call as the authority, so it cannot overload an instance from one core. The instance is therefore slowed down with Node's \`--jitless\`. Its capacity is the rate that ghz reaches with 50 workers just before each load. ${cores}`,
-        `ghz uses ${CONNECTIONS} connections and a deadline of ${DEADLINE_MS / 1000} s, which includes a call's wait for a free stream. Goodput is measured over the last two thirds of the load. The lean generator sends ${PRIORITY_CALLS_PER_SECOND} revocations and ${PRIORITY_CALLS_PER_SECOND} Sync requests per second meanwhile, each on a connection of their own.`,
+        `ghz uses ${CONNECTIONS} connections unless a row says otherwise, and a deadline of ${DEADLINE_MS / 1000} s, which includes a call's wait for a free stream. Goodput is measured over the last two thirds of the load. The lean generator sends ${PRIORITY_CALLS_PER_SECOND} revocations and ${PRIORITY_CALLS_PER_SECOND} Sync requests per second meanwhile, each on a connection of their own.`,
       ],
     };
   },
 };
 
 function atRate(perSecond: number): string[] {
-  return [`--concurrency=${CONNECTIONS}`, "--async", `--rps=${Math.round(perSecond)}`];
+  const senders = [`--concurrency=${CONNECTIONS}`, `--connections=${CONNECTIONS}`];
+  return [...senders, "--async", `--rps=${Math.round(perSecond)}`];
 }
 
 async function overload(
@@ -94,7 +99,6 @@ async function overload(
   const [{ calls }, priority] = await Promise.all([
     runGhz(filesOf(stage, LOAD, LOAD).config, [
       ...flags,
-      `--connections=${CONNECTIONS}`,
       `--timeout=${DEADLINE_MS}ms`,
       `--duration=${seconds}s`,
       "--count-errors",
