@@ -216,8 +216,11 @@ describe("a queued call", () => {
     onArrival = () => {
       arrived += 1;
       if (arrived < 100) return;
-      const start = () => order.push(backpressure.queue.size) > 0;
-      backpressure.queue.add("shop", { cost: 1, start, refuse: () => undefined });
+      backpressure.queue.add("shop", {
+        cost: 1,
+        start: () => order.push(backpressure.queue.size) > 0,
+        refuse: () => undefined,
+      });
     };
     send(await open(), 100, { ":path": "/queued" });
     await eventually(() => order.length === 1);
