@@ -53,7 +53,9 @@ beforeEach(async () => {
   await once(server.listen(0, "127.0.0.1"), "listening");
 });
 
-afterEach(() => {
+afterEach(async () => {
+  // A call that started later would be recorded for the next test.
+  await eventually(() => backpressure.queue.size === 0);
   for (const { stream } of started) stream.on("error", () => undefined);
   for (const client of clients) client.destroy();
   server.close();
