@@ -22,7 +22,7 @@ const GROWN_MAX = 6;
 /** Batching starts at this multiple of `queue_delay_target`. Below it, the CPU is not the limit. */
 const WAIT_MIN_FACTOR = 0.5;
 
-/** The time that a call has is its timeout, but at most this multiple of `queue_delay_target`. */
+/** The time allowed for a call is its timeout, up to this multiple of `queue_delay_target`. */
 const TIME_MAX_FACTOR = 20;
 
 /**

@@ -33,7 +33,7 @@ export async function readNodeState(node: Redis, clock: Clock): Promise<NodeStat
   };
 }
 
-/** Returns undefined if Redis refused a command. A timeout or disconnect is no refusal. */
+/** Returns undefined if Redis refused a command, and rethrows a timeout or disconnect. */
 function ifRefused(error: unknown): undefined {
   if (replyCode(error) === undefined) throw error;
 }
