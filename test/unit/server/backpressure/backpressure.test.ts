@@ -184,7 +184,10 @@ describe("a client that cancels a call on a full connection", () => {
     await eventually(() => started.length === 256);
     expect(await limitOf(client)).toBe(3);
 
+    // The cancellation must arrive while the connection is still full.
+    const closed = new Promise((resolve) => started[0]?.stream.once("close", resolve));
     expired.close(constants.NGHTTP2_CANCEL);
+    await closed;
     await eventually(() => {
       for (const { stream } of started.slice(1)) {
         if (!stream.headersSent && !stream.destroyed) stream.respond({}, { endStream: true });
