@@ -5,6 +5,7 @@ import type * as grpc from "@grpc/grpc-js";
 import type { Added, ClientClass, MessageFns, ServiceMethod } from "../contract-support.js";
 import * as coatcheck_v1_revision from "./coatcheck/v1/revision.js";
 import * as google_protobuf_timestamp from "./google/protobuf/timestamp.js";
+import * as coatcheck_v1_provider from "./coatcheck/v1/provider.js";
 import * as coatcheck_v1_session from "./coatcheck/v1/session.js";
 import * as google_protobuf_duration from "./google/protobuf/duration.js";
 import * as google_protobuf_any from "./google/protobuf/any.js";
@@ -155,6 +156,24 @@ export interface Timestamp {
 }
 export const Timestamp = google_protobuf_timestamp.Timestamp as MessageFns<Timestamp>;
 
+/**
+ * The claims of an OpenID Connect ID token or logout token that identify a login at the provider.
+ * At least one of `subject` and `session_id` is required.
+ */
+export interface ProviderLogin {
+  /** Required. The `iss` claim, at most 512 bytes. */
+  issuer: string;
+  /** Required. The application's client id at the provider (the `aud` claim), at most 256 bytes. */
+  clientId: string;
+  /** The `sub` claim, at most 256 bytes. It can differ from the session's subject. */
+  subject: string;
+  /** The `sid` claim, at most 256 bytes. */
+  sessionId: string;
+  /** Required. The `iat` claim. It is compared only with other times from the same provider. */
+  issuedAt: Timestamp | undefined;
+}
+export const ProviderLogin = coatcheck_v1_provider.ProviderLogin as MessageFns<ProviderLogin>;
+
 /** The record of one login or visit. It does not contain the session's token. */
 export interface Session {
   /**
@@ -210,6 +229,8 @@ export interface Session {
   replacesSessionId: string;
   /** When and why the session ended. Unset while it is ACTIVE. */
   ended: SessionEnd | undefined;
+  /** The login at an OpenID Connect provider that the session was created for, if any. */
+  provider?: ProviderLogin | undefined;
 }
 export const Session = coatcheck_v1_session.Session as MessageFns<Session>;
 
@@ -456,7 +477,10 @@ export interface Status {
 export const Status = google_rpc_status.Status as MessageFns<Status>;
 
 /** The session to create. */
-export interface CreateSessionRequest {
+export interface CreateSessionRequest extends Added<{
+  /** Application data that only GetSession returns, and only with `include_private`. */
+  privateAttributes: Map<string, string>;
+}> {
   /** Required. The tenant that will own the session. */
   tenantId: string;
   /**
@@ -491,10 +515,17 @@ export interface CreateSessionRequest {
   retrySecret: Buffer;
   /** Shortens the policy's timeouts for this session. */
   lifetime?: SessionLifetime | undefined;
+  /**
+   * The login at an OpenID Connect provider, so that RevokeProviderSessions can find the session.
+   * An older authority ignores this field, and returns a session without `provider`.
+   */
+  provider?: ProviderLogin | undefined;
 }
 export const CreateSessionRequest = coatcheck_v1_session_service.CreateSessionRequest as MessageFns<CreateSessionRequest>;
 
 export { CreateSessionRequest_AttributesEntry } from "./coatcheck/v1/session_service.js";
+
+export { CreateSessionRequest_PrivateAttributesEntry } from "./coatcheck/v1/session_service.js";
 
 /**
  * Shortens the policy's timeouts for one session. It cannot extend them, and the returned session
@@ -515,7 +546,13 @@ export interface SessionLifetime {
 export const SessionLifetime = coatcheck_v1_session_service.SessionLifetime as MessageFns<SessionLifetime>;
 
 /** The created session and its tokens. */
-export interface CreateSessionResponse {
+export interface CreateSessionResponse extends Added<{
+  /**
+   * True if the request had private attributes and they were stored. An older authority ignores
+   * them.
+   */
+  privateApplied: boolean;
+}> {
   /** The new session. */
   session: Session | undefined;
   /** The secret bearer token. It cannot be read back later. */
@@ -853,6 +890,8 @@ export interface GetSessionRequest extends Added<{
   attributePrefix: string;
   /** Also returns earlier versions of the attributes. */
   includeHistory: boolean;
+  /** Also returns the private attributes. Requires the `private-reader` role. */
+  includePrivate: boolean;
 }> {
   /** Required. The session to read. */
   sessionId: string;
@@ -872,8 +911,19 @@ export interface GetSessionResponse {
   history?: AttributeHistory | undefined;
   /** The session's age and activity count. ListAuditEvents returns its timeline. */
   usage?: SessionUsage | undefined;
+  /** Set if `include_private` was set and the authority's version supports it. */
+  privateAttributes?: PrivateAttributes | undefined;
 }
 export const GetSessionResponse = coatcheck_v1_session_service.GetSessionResponse as MessageFns<GetSessionResponse>;
+
+/** Application data that is never part of a `Session`, such as a refresh token. */
+export interface PrivateAttributes {
+  /** The attributes, filtered by `attribute_keys` and `attribute_prefix`. */
+  entries: Map<string, string>;
+}
+export const PrivateAttributes = coatcheck_v1_session_service.PrivateAttributes as MessageFns<PrivateAttributes>;
+
+export { PrivateAttributes_EntriesEntry } from "./coatcheck/v1/session_service.js";
 
 /** How long and how often a session was used. */
 export interface SessionUsage {
@@ -942,6 +992,10 @@ export interface UpdateSessionRequest extends Added<{
    * `tenant_id`.
    */
   ownedSessionId: string;
+  /** The private attributes to add or overwrite. */
+  setPrivate: Map<string, string>;
+  /** The keys of the private attributes to remove. A key must not also be in `set_private`. */
+  removePrivate: string[];
 }> {
   /** The session to update. Set either this or `owned_session_id`. */
   sessionId: string;
@@ -965,8 +1019,16 @@ export const UpdateSessionRequest = coatcheck_v1_session_service.UpdateSessionRe
 
 export { UpdateSessionRequest_SetEntry } from "./coatcheck/v1/session_service.js";
 
+export { UpdateSessionRequest_SetPrivateEntry } from "./coatcheck/v1/session_service.js";
+
 /** The updated session. */
-export interface UpdateSessionResponse {
+export interface UpdateSessionResponse extends Added<{
+  /**
+   * True if the request named private attributes and they were applied. An older authority ignores
+   * them.
+   */
+  privateApplied: boolean;
+}> {
   /**
    * The session after the update. If the update changes no attribute, the session is returned
    * unchanged.
@@ -989,6 +1051,15 @@ export interface RotateSessionRequest extends Added<{
    * anonymous session's policy, unless that policy names another one in `login_policy`.
    */
   policy: string;
+  /**
+   * Attributes to add to those that the new session inherits. Requires `bind_subject`. An older
+   * authority ignores this and the following fields.
+   */
+  attributes: Map<string, string>;
+  /** The keys of attributes that the new session does not inherit. Requires `bind_subject`. */
+  removeAttributes: string[];
+  /** Private attributes to add to those that the new session inherits. Requires `bind_subject`. */
+  privateAttributes: Map<string, string>;
 }> {
   /** The token as the user presented it. */
   token: string;
@@ -1011,11 +1082,20 @@ export interface RotateSessionRequest extends Added<{
    * Requires `bind_subject`.
    */
   device?: Device | undefined;
+  /** The new session's login at an OpenID Connect provider. Requires `bind_subject`. */
+  provider?: ProviderLogin | undefined;
 }
 export const RotateSessionRequest = coatcheck_v1_session_service.RotateSessionRequest as MessageFns<RotateSessionRequest>;
 
+export { RotateSessionRequest_AttributesEntry } from "./coatcheck/v1/session_service.js";
+
+export { RotateSessionRequest_PrivateAttributesEntry } from "./coatcheck/v1/session_service.js";
+
 /** The result of a token rotation. */
-export interface RotateSessionResponse {
+export interface RotateSessionResponse extends Added<{
+  /** True if the request had private attributes and they were stored. */
+  privateApplied: boolean;
+}> {
   /** VALID if a new token was issued, or else why the presented token was rejected. */
   outcome: coatcheck_v1_session.ValidationOutcome;
   /** The session after the rotation, if the outcome is VALID. */
@@ -1150,6 +1230,43 @@ export interface RevokeSubjectSessionsResponse {
   effectiveWithin: Duration | undefined;
 }
 export const RevokeSubjectSessionsResponse = coatcheck_v1_session_service.RevokeSubjectSessionsResponse as MessageFns<RevokeSubjectSessionsResponse>;
+
+/** The logout to apply. */
+export interface RevokeProviderSessionsRequest {
+  /** Required. The tenant whose sessions to revoke. */
+  tenantId: string;
+  /**
+   * Required. The claims of the logout token. A session matches if its `provider` has the same
+   * issuer and client id, the same `session_id` (or, if the logout has none, the same `subject`),
+   * and an `issued_at` that is not later than the logout's.
+   */
+  logout: ProviderLogin | undefined;
+  /** The reason to store with the revoked sessions. */
+  reason: coatcheck_v1_session.RevocationReason;
+  /** Who initiated the revocation. */
+  initiatingEntity: coatcheck_v1_session.InitiatingEntity;
+  /** A note for the audit trail, at most 512 bytes. */
+  reasonAdmin: string;
+  /** A message to show the user, at most 512 bytes. */
+  reasonUser: string;
+}
+export const RevokeProviderSessionsRequest = coatcheck_v1_session_service.RevokeProviderSessionsRequest as MessageFns<RevokeProviderSessionsRequest>;
+
+/** The result of the logout. Every revocation in it is COMMITTED. */
+export interface RevokeProviderSessionsResponse {
+  /** The matching sessions, which can include some that an earlier call revoked. */
+  sessions: RevokeProviderSessionsResponse_Revoked[];
+}
+export const RevokeProviderSessionsResponse = coatcheck_v1_session_service.RevokeProviderSessionsResponse as MessageFns<RevokeProviderSessionsResponse>;
+
+/** A session that matches the logout and is now revoked. */
+export interface RevokeProviderSessionsResponse_Revoked {
+  /** The session's id. */
+  sessionId: string;
+  /** The revision of the session's REVOKED event. */
+  revision: Revision | undefined;
+}
+export const RevokeProviderSessionsResponse_Revoked = coatcheck_v1_session_service.RevokeProviderSessionsResponse_Revoked as MessageFns<RevokeProviderSessionsResponse_Revoked>;
 
 /** The tenant whose sessions to revoke. */
 export interface RevokeTenantSessionsRequest {
@@ -1368,6 +1485,7 @@ export type SessionServiceService = {
   readonly revokeSession: ServiceMethod<"/coatcheck.v1.SessionService/RevokeSession", RevokeSessionRequest, RevokeSessionResponse, false>;
   readonly revokeSubjectSessions: ServiceMethod<"/coatcheck.v1.SessionService/RevokeSubjectSessions", RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse, false>;
   readonly revokeTenantSessions: ServiceMethod<"/coatcheck.v1.SessionService/RevokeTenantSessions", RevokeTenantSessionsRequest, RevokeTenantSessionsResponse, false>;
+  readonly revokeProviderSessions: ServiceMethod<"/coatcheck.v1.SessionService/RevokeProviderSessions", RevokeProviderSessionsRequest, RevokeProviderSessionsResponse, false>;
   readonly recoverSession: ServiceMethod<"/coatcheck.v1.SessionService/RecoverSession", RecoverSessionRequest, RecoverSessionResponse, false>;
   readonly importSessions: ServiceMethod<"/coatcheck.v1.SessionService/ImportSessions", ImportSessionsRequest, ImportSessionsResponse, false>;
   readonly exchangeSession: ServiceMethod<"/coatcheck.v1.SessionService/ExchangeSession", ExchangeSessionRequest, ExchangeSessionResponse, false>;
@@ -1378,6 +1496,7 @@ export const SessionServiceService = coatcheck_v1_session_service.SessionService
 export interface SessionServiceServer extends grpc.UntypedServiceImplementation, Added<{
   streamValidations: grpc.handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
   reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
+  revokeProviderSessions: grpc.handleUnaryCall<RevokeProviderSessionsRequest, RevokeProviderSessionsResponse>;
   importSessions: grpc.handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
   exchangeSession: grpc.handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
   revokeImportedSession: grpc.handleUnaryCall<RevokeImportedSessionRequest, RevokeImportedSessionResponse>;
@@ -1479,6 +1598,13 @@ export interface SessionServiceClient extends grpc.Client {
   revokeTenantSessions(request: RevokeTenantSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeTenantSessions(request: RevokeTenantSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeTenantSessions(request: RevokeTenantSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
+  /**
+   * Applies a logout at an OpenID Connect provider. It revokes each matching session with an event
+   * of its own, and refuses matching logins that are still in progress. The call is idempotent.
+   */
+  revokeProviderSessions(request: RevokeProviderSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeProviderSessions(request: RevokeProviderSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeProviderSessions(request: RevokeProviderSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Continues an idle-expired session as a new session. A session can be recovered only once, and
    * only within its policy's recovery window.

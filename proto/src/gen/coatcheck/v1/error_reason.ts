@@ -122,6 +122,11 @@ export const ErrorReason = {
    * error metadata has `key_id`.
    */
   KEY_UNAVAILABLE: 31,
+  /**
+   * PROVIDER_LOGGED_OUT - FAILED_PRECONDITION: the OpenID Connect provider has already ended the login that the new
+   * session would belong to.
+   */
+  PROVIDER_LOGGED_OUT: 32,
 } as const;
 
 export type ErrorReason = typeof ErrorReason[keyof typeof ErrorReason];
@@ -159,4 +164,5 @@ export namespace ErrorReason {
   export type TENANT_LIMIT_REACHED = typeof ErrorReason.TENANT_LIMIT_REACHED;
   export type SESSION_STILL_LIVE = typeof ErrorReason.SESSION_STILL_LIVE;
   export type KEY_UNAVAILABLE = typeof ErrorReason.KEY_UNAVAILABLE;
+  export type PROVIDER_LOGGED_OUT = typeof ErrorReason.PROVIDER_LOGGED_OUT;
 }

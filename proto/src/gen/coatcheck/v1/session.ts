@@ -7,6 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Timestamp } from "../../google/protobuf/timestamp.js";
+import { ProviderLogin } from "./provider.js";
 
 /** The state of a session. Only an ACTIVE session can be used. */
 export const SessionState = {
@@ -299,7 +300,11 @@ export interface Session {
     | string
     | undefined;
   /** When and why the session ended. Unset while it is ACTIVE. */
-  ended?: SessionEnd | undefined;
+  ended?:
+    | SessionEnd
+    | undefined;
+  /** The login at an OpenID Connect provider that the session was created for, if any. */
+  provider?: ProviderLogin | undefined;
 }
 
 export interface Session_AttributesEntry {
@@ -396,6 +401,7 @@ function createBaseSession(): Session {
     attributes: new Map(),
     replacesSessionId: "",
     ended: undefined,
+    provider: undefined,
   };
 }
 
@@ -471,6 +477,9 @@ export const Session: MessageFns<Session> = {
     }
     if (message.ended !== undefined) {
       SessionEnd.encode(message.ended, writer.uint32(178).fork()).join();
+    }
+    if (message.provider !== undefined) {
+      ProviderLogin.encode(message.provider, writer.uint32(186).fork()).join();
     }
     return writer;
   },
@@ -670,6 +679,14 @@ export const Session: MessageFns<Session> = {
             message.ended = SessionEnd.decode(reader, reader.uint32());
             continue;
           }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.provider = ProviderLogin.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -734,6 +751,9 @@ export const Session: MessageFns<Session> = {
     message.replacesSessionId = object.replacesSessionId ?? "";
     message.ended = (object.ended !== undefined && object.ended !== null)
       ? SessionEnd.fromPartial(object.ended)
+      : undefined;
+    message.provider = (object.provider !== undefined && object.provider !== null)
+      ? ProviderLogin.fromPartial(object.provider)
       : undefined;
     return message;
   },

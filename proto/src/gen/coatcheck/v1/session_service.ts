@@ -23,6 +23,7 @@ import {
 import { Duration } from "../../google/protobuf/duration.js";
 import { Timestamp } from "../../google/protobuf/timestamp.js";
 import { Status } from "../../google/rpc/status.js";
+import { ProviderLogin } from "./provider.js";
 import { Revision } from "./revision.js";
 import {
   Device,
@@ -184,10 +185,26 @@ export interface CreateSessionRequest {
     | Buffer
     | undefined;
   /** Shortens the policy's timeouts for this session. */
-  lifetime?: SessionLifetime | undefined;
+  lifetime?:
+    | SessionLifetime
+    | undefined;
+  /** Application data that only GetSession returns, and only with `include_private`. */
+  privateAttributes?:
+    | Map<string, string>
+    | undefined;
+  /**
+   * The login at an OpenID Connect provider, so that RevokeProviderSessions can find the session.
+   * An older authority ignores this field, and returns a session without `provider`.
+   */
+  provider?: ProviderLogin | undefined;
 }
 
 export interface CreateSessionRequest_AttributesEntry {
+  key: string;
+  value: string;
+}
+
+export interface CreateSessionRequest_PrivateAttributesEntry {
   key: string;
   value: string;
 }
@@ -236,7 +253,14 @@ export interface CreateSessionResponse {
     | string[]
     | undefined;
   /** The newest revision of the partition's log when the session was created. */
-  revision?: Revision | undefined;
+  revision?:
+    | Revision
+    | undefined;
+  /**
+   * True if the request had private attributes and they were stored. An older authority ignores
+   * them.
+   */
+  privateApplied?: boolean | undefined;
 }
 
 /**
@@ -637,7 +661,11 @@ export interface GetSessionRequest {
     | string
     | undefined;
   /** Also returns earlier versions of the attributes. */
-  includeHistory?: boolean | undefined;
+  includeHistory?:
+    | boolean
+    | undefined;
+  /** Also returns the private attributes. Requires the `private-reader` role. */
+  includePrivate?: boolean | undefined;
 }
 
 /** The requested session. */
@@ -654,7 +682,22 @@ export interface GetSessionResponse {
     | AttributeHistory
     | undefined;
   /** The session's age and activity count. ListAuditEvents returns its timeline. */
-  usage?: SessionUsage | undefined;
+  usage?:
+    | SessionUsage
+    | undefined;
+  /** Set if `include_private` was set and the authority's version supports it. */
+  privateAttributes?: PrivateAttributes | undefined;
+}
+
+/** Application data that is never part of a `Session`, such as a refresh token. */
+export interface PrivateAttributes {
+  /** The attributes, filtered by `attribute_keys` and `attribute_prefix`. */
+  entries?: Map<string, string> | undefined;
+}
+
+export interface PrivateAttributes_EntriesEntry {
+  key: string;
+  value: string;
 }
 
 /** How long and how often a session was used. */
@@ -769,10 +812,23 @@ export interface UpdateSessionRequest {
    * older authority without those checks does not know this field, so it rejects the call. Requires
    * `tenant_id`.
    */
-  ownedSessionId?: string | undefined;
+  ownedSessionId?:
+    | string
+    | undefined;
+  /** The private attributes to add or overwrite. */
+  setPrivate?:
+    | Map<string, string>
+    | undefined;
+  /** The keys of the private attributes to remove. A key must not also be in `set_private`. */
+  removePrivate?: string[] | undefined;
 }
 
 export interface UpdateSessionRequest_SetEntry {
+  key: string;
+  value: string;
+}
+
+export interface UpdateSessionRequest_SetPrivateEntry {
   key: string;
   value: string;
 }
@@ -787,7 +843,14 @@ export interface UpdateSessionResponse {
     | Session
     | undefined;
   /** The revision of the CHANGED event, or the log's newest revision if no event was written. */
-  revision?: Revision | undefined;
+  revision?:
+    | Revision
+    | undefined;
+  /**
+   * True if the request named private attributes and they were applied. An older authority ignores
+   * them.
+   */
+  privateApplied?: boolean | undefined;
 }
 
 /**
@@ -842,7 +905,36 @@ export interface RotateSessionRequest {
    * The device that the user logged in from. It defaults to the anonymous session's device.
    * Requires `bind_subject`.
    */
-  device?: Device | undefined;
+  device?:
+    | Device
+    | undefined;
+  /**
+   * Attributes to add to those that the new session inherits. Requires `bind_subject`. An older
+   * authority ignores this and the following fields.
+   */
+  attributes?:
+    | Map<string, string>
+    | undefined;
+  /** The keys of attributes that the new session does not inherit. Requires `bind_subject`. */
+  removeAttributes?:
+    | string[]
+    | undefined;
+  /** Private attributes to add to those that the new session inherits. Requires `bind_subject`. */
+  privateAttributes?:
+    | Map<string, string>
+    | undefined;
+  /** The new session's login at an OpenID Connect provider. Requires `bind_subject`. */
+  provider?: ProviderLogin | undefined;
+}
+
+export interface RotateSessionRequest_AttributesEntry {
+  key: string;
+  value: string;
+}
+
+export interface RotateSessionRequest_PrivateAttributesEntry {
+  key: string;
+  value: string;
 }
 
 /** The result of a token rotation. */
@@ -882,7 +974,11 @@ export interface RotateSessionResponse {
     | Revision
     | undefined;
   /** When and why the session ended, if it has. */
-  ended?: SessionEnd | undefined;
+  ended?:
+    | SessionEnd
+    | undefined;
+  /** True if the request had private attributes and they were stored. */
+  privateApplied?: boolean | undefined;
 }
 
 /** The session to revoke, and the reason. */
@@ -1036,6 +1132,52 @@ export interface RevokeSubjectSessionsResponse {
     | undefined;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin?: Duration | undefined;
+}
+
+/** The logout to apply. */
+export interface RevokeProviderSessionsRequest {
+  /** Required. The tenant whose sessions to revoke. */
+  tenantId?:
+    | string
+    | undefined;
+  /**
+   * Required. The claims of the logout token. A session matches if its `provider` has the same
+   * issuer and client id, the same `session_id` (or, if the logout has none, the same `subject`),
+   * and an `issued_at` that is not later than the logout's.
+   */
+  logout?:
+    | ProviderLogin
+    | undefined;
+  /** The reason to store with the revoked sessions. */
+  reason?:
+    | RevocationReason
+    | undefined;
+  /** Who initiated the revocation. */
+  initiatingEntity?:
+    | InitiatingEntity
+    | undefined;
+  /** A note for the audit trail, at most 512 bytes. */
+  reasonAdmin?:
+    | string
+    | undefined;
+  /** A message to show the user, at most 512 bytes. */
+  reasonUser?: string | undefined;
+}
+
+/** The result of the logout. Every revocation in it is COMMITTED. */
+export interface RevokeProviderSessionsResponse {
+  /** The matching sessions, which can include some that an earlier call revoked. */
+  sessions?: RevokeProviderSessionsResponse_Revoked[] | undefined;
+}
+
+/** A session that matches the logout and is now revoked. */
+export interface RevokeProviderSessionsResponse_Revoked {
+  /** The session's id. */
+  sessionId?:
+    | string
+    | undefined;
+  /** The revision of the session's REVOKED event. */
+  revision?: Revision | undefined;
 }
 
 /** The tenant whose sessions to revoke. */
@@ -1306,6 +1448,8 @@ function createBaseCreateSessionRequest(): CreateSessionRequest {
     requestId: "",
     retrySecret: Buffer.alloc(0),
     lifetime: undefined,
+    privateAttributes: new Map(),
+    provider: undefined,
   };
 }
 
@@ -1354,6 +1498,12 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     }
     if (message.lifetime !== undefined) {
       SessionLifetime.encode(message.lifetime, writer.uint32(114).fork()).join();
+    }
+    (message.privateAttributes || new Map()).forEach((value, key) => {
+      CreateSessionRequest_PrivateAttributesEntry.encode({ key: key as any, value }, writer.uint32(122).fork()).join();
+    });
+    if (message.provider !== undefined) {
+      ProviderLogin.encode(message.provider, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -1489,6 +1639,25 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
             message.lifetime = SessionLifetime.decode(reader, reader.uint32());
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            const entry15 = CreateSessionRequest_PrivateAttributesEntry.decode(reader, reader.uint32());
+            if (entry15.value !== undefined) {
+              message.privateAttributes!.set(entry15.key, entry15.value);
+            }
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.provider = ProviderLogin.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1533,6 +1702,18 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     message.retrySecret = object.retrySecret ?? Buffer.alloc(0);
     message.lifetime = (object.lifetime !== undefined && object.lifetime !== null)
       ? SessionLifetime.fromPartial(object.lifetime)
+      : undefined;
+    message.privateAttributes = (() => {
+      const m = new Map();
+      (object.privateAttributes as Map<string, string> ?? new Map()).forEach((value, key) => {
+        if (value !== undefined) {
+          m.set(key, globalThis.String(value));
+        }
+      });
+      return m;
+    })();
+    message.provider = (object.provider !== undefined && object.provider !== null)
+      ? ProviderLogin.fromPartial(object.provider)
       : undefined;
     return message;
   },
@@ -1599,6 +1780,78 @@ export const CreateSessionRequest_AttributesEntry: MessageFns<CreateSessionReque
   },
   fromPartial(object: DeepPartial<CreateSessionRequest_AttributesEntry>): CreateSessionRequest_AttributesEntry {
     const message = createBaseCreateSessionRequest_AttributesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseCreateSessionRequest_PrivateAttributesEntry(): CreateSessionRequest_PrivateAttributesEntry {
+  return { key: "", value: "" };
+}
+
+export const CreateSessionRequest_PrivateAttributesEntry: MessageFns<CreateSessionRequest_PrivateAttributesEntry> = {
+  encode(
+    message: CreateSessionRequest_PrivateAttributesEntry,
+    writer: BinaryWriter = new BinaryWriter(),
+  ): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CreateSessionRequest_PrivateAttributesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCreateSessionRequest_PrivateAttributesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CreateSessionRequest_PrivateAttributesEntry>): CreateSessionRequest_PrivateAttributesEntry {
+    return CreateSessionRequest_PrivateAttributesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(
+    object: DeepPartial<CreateSessionRequest_PrivateAttributesEntry>,
+  ): CreateSessionRequest_PrivateAttributesEntry {
+    const message = createBaseCreateSessionRequest_PrivateAttributesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;
@@ -1691,7 +1944,7 @@ export const SessionLifetime: MessageFns<SessionLifetime> = {
 };
 
 function createBaseCreateSessionResponse(): CreateSessionResponse {
-  return { session: undefined, token: "", recoveryToken: "", evicted: [], revision: undefined };
+  return { session: undefined, token: "", recoveryToken: "", evicted: [], revision: undefined, privateApplied: false };
 }
 
 export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
@@ -1712,6 +1965,9 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
     }
     if (message.revision !== undefined) {
       Revision.encode(message.revision, writer.uint32(42).fork()).join();
+    }
+    if (message.privateApplied !== undefined && message.privateApplied !== false) {
+      writer.uint32(48).bool(message.privateApplied);
     }
     return writer;
   },
@@ -1772,6 +2028,14 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
             message.revision = Revision.decode(reader, reader.uint32());
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.privateApplied = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1798,6 +2062,7 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
     message.revision = (object.revision !== undefined && object.revision !== null)
       ? Revision.fromPartial(object.revision)
       : undefined;
+    message.privateApplied = object.privateApplied ?? false;
     return message;
   },
 };
@@ -3574,6 +3839,7 @@ function createBaseGetSessionRequest(): GetSessionRequest {
     attributeKeys: [],
     attributePrefix: "",
     includeHistory: false,
+    includePrivate: false,
   };
 }
 
@@ -3598,6 +3864,9 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
     }
     if (message.includeHistory !== undefined && message.includeHistory !== false) {
       writer.uint32(48).bool(message.includeHistory);
+    }
+    if (message.includePrivate !== undefined && message.includePrivate !== false) {
+      writer.uint32(56).bool(message.includePrivate);
     }
     return writer;
   },
@@ -3666,6 +3935,14 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
             message.includeHistory = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.includePrivate = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3689,12 +3966,13 @@ export const GetSessionRequest: MessageFns<GetSessionRequest> = {
     message.attributeKeys = object.attributeKeys?.map((e) => e) || [];
     message.attributePrefix = object.attributePrefix ?? "";
     message.includeHistory = object.includeHistory ?? false;
+    message.includePrivate = object.includePrivate ?? false;
     return message;
   },
 };
 
 function createBaseGetSessionResponse(): GetSessionResponse {
-  return { session: undefined, history: undefined, usage: undefined };
+  return { session: undefined, history: undefined, usage: undefined, privateAttributes: undefined };
 }
 
 export const GetSessionResponse: MessageFns<GetSessionResponse> = {
@@ -3707,6 +3985,9 @@ export const GetSessionResponse: MessageFns<GetSessionResponse> = {
     }
     if (message.usage !== undefined) {
       SessionUsage.encode(message.usage, writer.uint32(26).fork()).join();
+    }
+    if (message.privateAttributes !== undefined) {
+      PrivateAttributes.encode(message.privateAttributes, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -3748,6 +4029,14 @@ export const GetSessionResponse: MessageFns<GetSessionResponse> = {
             message.usage = SessionUsage.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.privateAttributes = PrivateAttributes.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3774,6 +4063,142 @@ export const GetSessionResponse: MessageFns<GetSessionResponse> = {
     message.usage = (object.usage !== undefined && object.usage !== null)
       ? SessionUsage.fromPartial(object.usage)
       : undefined;
+    message.privateAttributes = (object.privateAttributes !== undefined && object.privateAttributes !== null)
+      ? PrivateAttributes.fromPartial(object.privateAttributes)
+      : undefined;
+    return message;
+  },
+};
+
+function createBasePrivateAttributes(): PrivateAttributes {
+  return { entries: new Map() };
+}
+
+export const PrivateAttributes: MessageFns<PrivateAttributes> = {
+  encode(message: PrivateAttributes, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    (message.entries || new Map()).forEach((value, key) => {
+      PrivateAttributes_EntriesEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PrivateAttributes {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePrivateAttributes();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = PrivateAttributes_EntriesEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.entries!.set(entry1.key, entry1.value);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PrivateAttributes>): PrivateAttributes {
+    return PrivateAttributes.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PrivateAttributes>): PrivateAttributes {
+    const message = createBasePrivateAttributes();
+    message.entries = (() => {
+      const m = new Map();
+      (object.entries as Map<string, string> ?? new Map()).forEach((value, key) => {
+        if (value !== undefined) {
+          m.set(key, globalThis.String(value));
+        }
+      });
+      return m;
+    })();
+    return message;
+  },
+};
+
+function createBasePrivateAttributes_EntriesEntry(): PrivateAttributes_EntriesEntry {
+  return { key: "", value: "" };
+}
+
+export const PrivateAttributes_EntriesEntry: MessageFns<PrivateAttributes_EntriesEntry> = {
+  encode(message: PrivateAttributes_EntriesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PrivateAttributes_EntriesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePrivateAttributes_EntriesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PrivateAttributes_EntriesEntry>): PrivateAttributes_EntriesEntry {
+    return PrivateAttributes_EntriesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PrivateAttributes_EntriesEntry>): PrivateAttributes_EntriesEntry {
+    const message = createBasePrivateAttributes_EntriesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -4258,6 +4683,8 @@ function createBaseUpdateSessionRequest(): UpdateSessionRequest {
     tenantId: "",
     subject: undefined,
     ownedSessionId: "",
+    setPrivate: new Map(),
+    removePrivate: [],
   };
 }
 
@@ -4294,6 +4721,14 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
     }
     if (message.ownedSessionId !== undefined && message.ownedSessionId !== "") {
       writer.uint32(74).string(message.ownedSessionId);
+    }
+    (message.setPrivate || new Map()).forEach((value, key) => {
+      UpdateSessionRequest_SetPrivateEntry.encode({ key: key as any, value }, writer.uint32(82).fork()).join();
+    });
+    if (message.removePrivate !== undefined && message.removePrivate.length !== 0) {
+      for (const v of message.removePrivate) {
+        writer.uint32(90).string(v!);
+      }
     }
     return writer;
   },
@@ -4389,6 +4824,28 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
             message.ownedSessionId = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            const entry10 = UpdateSessionRequest_SetPrivateEntry.decode(reader, reader.uint32());
+            if (entry10.value !== undefined) {
+              message.setPrivate!.set(entry10.key, entry10.value);
+            }
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.removePrivate!.push(el);
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4425,6 +4882,16 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
     message.tenantId = object.tenantId ?? "";
     message.subject = object.subject ?? undefined;
     message.ownedSessionId = object.ownedSessionId ?? "";
+    message.setPrivate = (() => {
+      const m = new Map();
+      (object.setPrivate as Map<string, string> ?? new Map()).forEach((value, key) => {
+        if (value !== undefined) {
+          m.set(key, globalThis.String(value));
+        }
+      });
+      return m;
+    })();
+    message.removePrivate = object.removePrivate?.map((e) => e) || [];
     return message;
   },
 };
@@ -4496,8 +4963,75 @@ export const UpdateSessionRequest_SetEntry: MessageFns<UpdateSessionRequest_SetE
   },
 };
 
+function createBaseUpdateSessionRequest_SetPrivateEntry(): UpdateSessionRequest_SetPrivateEntry {
+  return { key: "", value: "" };
+}
+
+export const UpdateSessionRequest_SetPrivateEntry: MessageFns<UpdateSessionRequest_SetPrivateEntry> = {
+  encode(message: UpdateSessionRequest_SetPrivateEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UpdateSessionRequest_SetPrivateEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUpdateSessionRequest_SetPrivateEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<UpdateSessionRequest_SetPrivateEntry>): UpdateSessionRequest_SetPrivateEntry {
+    return UpdateSessionRequest_SetPrivateEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<UpdateSessionRequest_SetPrivateEntry>): UpdateSessionRequest_SetPrivateEntry {
+    const message = createBaseUpdateSessionRequest_SetPrivateEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
 function createBaseUpdateSessionResponse(): UpdateSessionResponse {
-  return { session: undefined, revision: undefined };
+  return { session: undefined, revision: undefined, privateApplied: false };
 }
 
 export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
@@ -4507,6 +5041,9 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
     }
     if (message.revision !== undefined) {
       Revision.encode(message.revision, writer.uint32(18).fork()).join();
+    }
+    if (message.privateApplied !== undefined && message.privateApplied !== false) {
+      writer.uint32(24).bool(message.privateApplied);
     }
     return writer;
   },
@@ -4540,6 +5077,14 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
             message.revision = Revision.decode(reader, reader.uint32());
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.privateApplied = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4563,6 +5108,7 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
     message.revision = (object.revision !== undefined && object.revision !== null)
       ? Revision.fromPartial(object.revision)
       : undefined;
+    message.privateApplied = object.privateApplied ?? false;
     return message;
   },
 };
@@ -4580,6 +5126,10 @@ function createBaseRotateSessionRequest(): RotateSessionRequest {
     policy: "",
     lifetime: undefined,
     device: undefined,
+    attributes: new Map(),
+    removeAttributes: [],
+    privateAttributes: new Map(),
+    provider: undefined,
   };
 }
 
@@ -4619,6 +5169,20 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
     }
     if (message.device !== undefined) {
       Device.encode(message.device, writer.uint32(90).fork()).join();
+    }
+    (message.attributes || new Map()).forEach((value, key) => {
+      RotateSessionRequest_AttributesEntry.encode({ key: key as any, value }, writer.uint32(98).fork()).join();
+    });
+    if (message.removeAttributes !== undefined && message.removeAttributes.length !== 0) {
+      for (const v of message.removeAttributes) {
+        writer.uint32(106).string(v!);
+      }
+    }
+    (message.privateAttributes || new Map()).forEach((value, key) => {
+      RotateSessionRequest_PrivateAttributesEntry.encode({ key: key as any, value }, writer.uint32(114).fork()).join();
+    });
+    if (message.provider !== undefined) {
+      ProviderLogin.encode(message.provider, writer.uint32(122).fork()).join();
     }
     return writer;
   },
@@ -4727,6 +5291,47 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
             message.device = Device.decode(reader, reader.uint32());
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            const entry12 = RotateSessionRequest_AttributesEntry.decode(reader, reader.uint32());
+            if (entry12.value !== undefined) {
+              message.attributes!.set(entry12.key, entry12.value);
+            }
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.removeAttributes!.push(el);
+            }
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            const entry14 = RotateSessionRequest_PrivateAttributesEntry.decode(reader, reader.uint32());
+            if (entry14.value !== undefined) {
+              message.privateAttributes!.set(entry14.key, entry14.value);
+            }
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.provider = ProviderLogin.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4761,6 +5366,167 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
     message.device = (object.device !== undefined && object.device !== null)
       ? Device.fromPartial(object.device)
       : undefined;
+    message.attributes = (() => {
+      const m = new Map();
+      (object.attributes as Map<string, string> ?? new Map()).forEach((value, key) => {
+        if (value !== undefined) {
+          m.set(key, globalThis.String(value));
+        }
+      });
+      return m;
+    })();
+    message.removeAttributes = object.removeAttributes?.map((e) => e) || [];
+    message.privateAttributes = (() => {
+      const m = new Map();
+      (object.privateAttributes as Map<string, string> ?? new Map()).forEach((value, key) => {
+        if (value !== undefined) {
+          m.set(key, globalThis.String(value));
+        }
+      });
+      return m;
+    })();
+    message.provider = (object.provider !== undefined && object.provider !== null)
+      ? ProviderLogin.fromPartial(object.provider)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseRotateSessionRequest_AttributesEntry(): RotateSessionRequest_AttributesEntry {
+  return { key: "", value: "" };
+}
+
+export const RotateSessionRequest_AttributesEntry: MessageFns<RotateSessionRequest_AttributesEntry> = {
+  encode(message: RotateSessionRequest_AttributesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RotateSessionRequest_AttributesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRotateSessionRequest_AttributesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RotateSessionRequest_AttributesEntry>): RotateSessionRequest_AttributesEntry {
+    return RotateSessionRequest_AttributesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RotateSessionRequest_AttributesEntry>): RotateSessionRequest_AttributesEntry {
+    const message = createBaseRotateSessionRequest_AttributesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseRotateSessionRequest_PrivateAttributesEntry(): RotateSessionRequest_PrivateAttributesEntry {
+  return { key: "", value: "" };
+}
+
+export const RotateSessionRequest_PrivateAttributesEntry: MessageFns<RotateSessionRequest_PrivateAttributesEntry> = {
+  encode(
+    message: RotateSessionRequest_PrivateAttributesEntry,
+    writer: BinaryWriter = new BinaryWriter(),
+  ): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RotateSessionRequest_PrivateAttributesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRotateSessionRequest_PrivateAttributesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RotateSessionRequest_PrivateAttributesEntry>): RotateSessionRequest_PrivateAttributesEntry {
+    return RotateSessionRequest_PrivateAttributesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(
+    object: DeepPartial<RotateSessionRequest_PrivateAttributesEntry>,
+  ): RotateSessionRequest_PrivateAttributesEntry {
+    const message = createBaseRotateSessionRequest_PrivateAttributesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -4775,6 +5541,7 @@ function createBaseRotateSessionResponse(): RotateSessionResponse {
     revision: undefined,
     replacedRevision: undefined,
     ended: undefined,
+    privateApplied: false,
   };
 }
 
@@ -4803,6 +5570,9 @@ export const RotateSessionResponse: MessageFns<RotateSessionResponse> = {
     }
     if (message.ended !== undefined) {
       SessionEnd.encode(message.ended, writer.uint32(66).fork()).join();
+    }
+    if (message.privateApplied !== undefined && message.privateApplied !== false) {
+      writer.uint32(72).bool(message.privateApplied);
     }
     return writer;
   },
@@ -4884,6 +5654,14 @@ export const RotateSessionResponse: MessageFns<RotateSessionResponse> = {
             message.ended = SessionEnd.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.privateApplied = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4919,6 +5697,7 @@ export const RotateSessionResponse: MessageFns<RotateSessionResponse> = {
     message.ended = (object.ended !== undefined && object.ended !== null)
       ? SessionEnd.fromPartial(object.ended)
       : undefined;
+    message.privateApplied = object.privateApplied ?? false;
     return message;
   },
 };
@@ -5535,6 +6314,252 @@ export const RevokeSubjectSessionsResponse: MessageFns<RevokeSubjectSessionsResp
     message.achieved = object.achieved ?? 0;
     message.effectiveWithin = (object.effectiveWithin !== undefined && object.effectiveWithin !== null)
       ? Duration.fromPartial(object.effectiveWithin)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseRevokeProviderSessionsRequest(): RevokeProviderSessionsRequest {
+  return { tenantId: "", logout: undefined, reason: 0, initiatingEntity: 0, reasonAdmin: "", reasonUser: "" };
+}
+
+export const RevokeProviderSessionsRequest: MessageFns<RevokeProviderSessionsRequest> = {
+  encode(message: RevokeProviderSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    if (message.logout !== undefined) {
+      ProviderLogin.encode(message.logout, writer.uint32(18).fork()).join();
+    }
+    if (message.reason !== undefined && message.reason !== 0) {
+      writer.uint32(24).int32(message.reason);
+    }
+    if (message.initiatingEntity !== undefined && message.initiatingEntity !== 0) {
+      writer.uint32(32).int32(message.initiatingEntity);
+    }
+    if (message.reasonAdmin !== undefined && message.reasonAdmin !== "") {
+      writer.uint32(42).string(message.reasonAdmin);
+    }
+    if (message.reasonUser !== undefined && message.reasonUser !== "") {
+      writer.uint32(50).string(message.reasonUser);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevokeProviderSessionsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevokeProviderSessionsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.logout = ProviderLogin.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.reason = reader.int32() as any;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.initiatingEntity = reader.int32() as any;
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.reasonAdmin = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.reasonUser = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RevokeProviderSessionsRequest>): RevokeProviderSessionsRequest {
+    return RevokeProviderSessionsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RevokeProviderSessionsRequest>): RevokeProviderSessionsRequest {
+    const message = createBaseRevokeProviderSessionsRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.logout = (object.logout !== undefined && object.logout !== null)
+      ? ProviderLogin.fromPartial(object.logout)
+      : undefined;
+    message.reason = object.reason ?? 0;
+    message.initiatingEntity = object.initiatingEntity ?? 0;
+    message.reasonAdmin = object.reasonAdmin ?? "";
+    message.reasonUser = object.reasonUser ?? "";
+    return message;
+  },
+};
+
+function createBaseRevokeProviderSessionsResponse(): RevokeProviderSessionsResponse {
+  return { sessions: [] };
+}
+
+export const RevokeProviderSessionsResponse: MessageFns<RevokeProviderSessionsResponse> = {
+  encode(message: RevokeProviderSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sessions !== undefined && message.sessions.length !== 0) {
+      for (const v of message.sessions) {
+        RevokeProviderSessionsResponse_Revoked.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevokeProviderSessionsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevokeProviderSessionsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = RevokeProviderSessionsResponse_Revoked.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.sessions!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RevokeProviderSessionsResponse>): RevokeProviderSessionsResponse {
+    return RevokeProviderSessionsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RevokeProviderSessionsResponse>): RevokeProviderSessionsResponse {
+    const message = createBaseRevokeProviderSessionsResponse();
+    message.sessions = object.sessions?.map((e) => RevokeProviderSessionsResponse_Revoked.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseRevokeProviderSessionsResponse_Revoked(): RevokeProviderSessionsResponse_Revoked {
+  return { sessionId: "", revision: undefined };
+}
+
+export const RevokeProviderSessionsResponse_Revoked: MessageFns<RevokeProviderSessionsResponse_Revoked> = {
+  encode(message: RevokeProviderSessionsResponse_Revoked, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
+      writer.uint32(10).string(message.sessionId);
+    }
+    if (message.revision !== undefined) {
+      Revision.encode(message.revision, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevokeProviderSessionsResponse_Revoked {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevokeProviderSessionsResponse_Revoked();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.sessionId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.revision = Revision.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RevokeProviderSessionsResponse_Revoked>): RevokeProviderSessionsResponse_Revoked {
+    return RevokeProviderSessionsResponse_Revoked.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RevokeProviderSessionsResponse_Revoked>): RevokeProviderSessionsResponse_Revoked {
+    const message = createBaseRevokeProviderSessionsResponse_Revoked();
+    message.sessionId = object.sessionId ?? "";
+    message.revision = (object.revision !== undefined && object.revision !== null)
+      ? Revision.fromPartial(object.revision)
       : undefined;
     return message;
   },
@@ -6877,6 +7902,22 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): RevokeTenantSessionsResponse => RevokeTenantSessionsResponse.decode(value),
   },
   /**
+   * Applies a logout at an OpenID Connect provider. It revokes each matching session with an event
+   * of its own, and refuses matching logins that are still in progress. The call is idempotent.
+   */
+  revokeProviderSessions: {
+    path: "/coatcheck.v1.SessionService/RevokeProviderSessions" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RevokeProviderSessionsRequest): Buffer =>
+      Buffer.from(RevokeProviderSessionsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RevokeProviderSessionsRequest => RevokeProviderSessionsRequest.decode(value),
+    responseSerialize: (value: RevokeProviderSessionsResponse): Buffer =>
+      Buffer.from(RevokeProviderSessionsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RevokeProviderSessionsResponse =>
+      RevokeProviderSessionsResponse.decode(value),
+  },
+  /**
    * Continues an idle-expired session as a new session. A session can be recovered only once, and
    * only within its policy's recovery window.
    */
@@ -6979,6 +8020,11 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
   revokeSubjectSessions: handleUnaryCall<RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse>;
   /** Revokes all or some of a tenant's sessions. */
   revokeTenantSessions: handleUnaryCall<RevokeTenantSessionsRequest, RevokeTenantSessionsResponse>;
+  /**
+   * Applies a logout at an OpenID Connect provider. It revokes each matching session with an event
+   * of its own, and refuses matching logins that are still in progress. The call is idempotent.
+   */
+  revokeProviderSessions: handleUnaryCall<RevokeProviderSessionsRequest, RevokeProviderSessionsResponse>;
   /**
    * Continues an idle-expired session as a new session. A session can be recovered only once, and
    * only within its policy's recovery window.
@@ -7216,6 +8262,25 @@ export interface SessionServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RevokeTenantSessionsResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Applies a logout at an OpenID Connect provider. It revokes each matching session with an event
+   * of its own, and refuses matching logins that are still in progress. The call is idempotent.
+   */
+  revokeProviderSessions(
+    request: RevokeProviderSessionsRequest,
+    callback: (error: ServiceError | null, response: RevokeProviderSessionsResponse) => void,
+  ): ClientUnaryCall;
+  revokeProviderSessions(
+    request: RevokeProviderSessionsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RevokeProviderSessionsResponse) => void,
+  ): ClientUnaryCall;
+  revokeProviderSessions(
+    request: RevokeProviderSessionsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RevokeProviderSessionsResponse) => void,
   ): ClientUnaryCall;
   /**
    * Continues an idle-expired session as a new session. A session can be recovered only once, and
