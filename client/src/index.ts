@@ -12,6 +12,7 @@ export type { FailureCause } from "./freshness/failure-report.js";
 export type { Freshness } from "./freshness/freshness.js";
 export type { Logger } from "./base/logger.js";
 export type {
+  Attributes,
   AuthenticationFacts,
   CreateDetails,
   CreateOptions,
@@ -22,15 +23,19 @@ export type {
   RecoverOptions,
   RequestOptions,
   RevokeOptions,
+  RevokeProviderOptions,
   RevokeSubjectOptions,
   RevokeTenantOptions,
   RevokeTarget,
   RotateOptions,
+  SessionData,
   UpdateOptions,
+  WithMaps,
 } from "./mutating/mutation-options.js";
 export type {
   CreatedSession,
   Exchange,
+  ProviderRevocation,
   Recovery,
   Revocation,
   Rotation,
@@ -69,8 +74,10 @@ export type {
   BindingMode,
   BindingPolicy,
   Device,
+  ImportOutcome,
   InitiatingEntity,
   Propagation,
+  ProviderLogin,
   RevocationReason,
   RotationTrigger,
   Session,

@@ -1,6 +1,6 @@
 import { SessionAuthorityError } from "./base/errors.js";
 import type { RevocationEvent } from "./base/event.js";
-import type { AttributeVersion, Session } from "./base/session.js";
+import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.js";
 import { Token, type TokenLike } from "./base/token.js";
 import { ClientCore } from "./client-core.js";
 import type { EndedSession } from "./following/ended-session.js";
@@ -12,15 +12,18 @@ import type {
   RecoverOptions,
   RequestOptions,
   RevokeOptions,
+  RevokeProviderOptions,
   RevokeSubjectOptions,
   RevokeTenantOptions,
   RevokeTarget,
   RotateOptions,
   UpdateOptions,
+  WithMaps,
 } from "./mutating/mutation-options.js";
 import type {
   CreatedSession,
   Exchange,
+  ProviderRevocation,
   Recovery,
   Revocation,
   Rotation,
@@ -86,12 +89,17 @@ export interface SessionClient extends AsyncDisposable {
    * anonymous. The SDK's own retries are idempotent, so they never create a second session.
    * Requires the `issuer` role.
    */
-  create(options?: CreateOptions): Promise<CreatedSession>;
+  create(options?: WithMaps<CreateOptions>): Promise<CreatedSession>;
   /**
    * Reads a live or ended session from the authority, bypassing the cache. Rejects with
    * `session-not-found` if the session does not exist or belongs to another tenant or subject.
    */
   get(sessionId: string, options?: GetOptions): Promise<Session>;
+  /**
+   * Reads a session's private attributes from the authority. They are never cached. Requires the
+   * `private-reader` role.
+   */
+  getPrivate(sessionId: string, options?: GetOptions): Promise<ReadonlyMap<string, string>>;
   /**
    * Reads earlier versions of a session's attributes, newest first. The array is empty unless the
    * session's policy sets `history_versions`.
@@ -103,7 +111,7 @@ export interface SessionClient extends AsyncDisposable {
    * Sets or removes attributes of a live session, and leaves its other attributes unchanged.
    * Rejects with `session-not-live` if the session has ended. Requires the `issuer` role.
    */
-  update(sessionId: string, options: UpdateOptions): Promise<UpdatedSession>;
+  update(sessionId: string, options: WithMaps<UpdateOptions>): Promise<UpdatedSession>;
   /**
    * Replaces a session's token with a new one. With `bindSubject`, it logs an anonymous session in.
    * If the token is not valid, the promise resolves with the kind `invalid` instead of rejecting.
@@ -116,6 +124,11 @@ export interface SessionClient extends AsyncDisposable {
    * resolves with the kind `invalid` instead of rejecting. Requires the `issuer` role.
    */
   recover(recoveryToken: TokenLike, options?: RecoverOptions): Promise<Recovery>;
+  /**
+   * Imports one session from another store, where it had the id `foreignId`. The call is
+   * idempotent, and `exchange` then returns the session's token. Requires the `issuer` role.
+   */
+  importSession(foreignId: string, options?: WithMaps<CreateOptions>): Promise<ImportOutcome>;
   /**
    * Returns the first Coatcheck token of an imported session. `foreignId` is the id that the
    * session had in the store it was imported from. If the id cannot be exchanged, the promise
@@ -139,6 +152,16 @@ export interface SessionClient extends AsyncDisposable {
    * `revoker` role.
    */
   revokeSubject(subject: string, options?: RevokeSubjectOptions): Promise<SubjectRevocation>;
+  /**
+   * Applies a logout at an OpenID Connect provider. It revokes the sessions whose `provider` has the
+   * same issuer, client id and `sessionId` (or `subject`, if the logout has no `sessionId`), and was
+   * not issued after the logout. Matching logins that are still in progress fail. The call is
+   * idempotent. Requires the `revoker` role.
+   */
+  revokeProviderSessions(
+    logout: ProviderLogin,
+    options?: RevokeProviderOptions,
+  ): Promise<ProviderRevocation>;
   /**
    * Revokes all sessions of the tenant, or only those that match `clientId` and `createdBeforeMs`.
    * Requires the `admin` role.
@@ -267,12 +290,16 @@ class AuthorityClient implements SessionClient {
     return this.#core.validator.recall(token, options, this.#scope)?.validation;
   }
 
-  async create(options: CreateOptions = {}): Promise<CreatedSession> {
+  async create(options: WithMaps<CreateOptions> = {}): Promise<CreatedSession> {
     return await this.#open(async () => await this.#mutations.create(options));
   }
 
   async get(sessionId: string, options: GetOptions = {}): Promise<Session> {
     return await this.#open(async () => await this.#mutations.get(sessionId, options));
+  }
+
+  async getPrivate(id: string, options: GetOptions = {}): Promise<ReadonlyMap<string, string>> {
+    return await this.#open(async () => await this.#mutations.getPrivate(id, options));
   }
 
   async history(sessionId: string, options: GetOptions = {}): Promise<readonly AttributeVersion[]> {
@@ -283,7 +310,7 @@ class AuthorityClient implements SessionClient {
     return await this.#open(async () => await this.#mutations.list(subject, options));
   }
 
-  async update(sessionId: string, options: UpdateOptions): Promise<UpdatedSession> {
+  async update(sessionId: string, options: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
     return await this.#open(async () => await this.#mutations.update(sessionId, options));
   }
 
@@ -293,6 +320,13 @@ class AuthorityClient implements SessionClient {
 
   async recover(recoveryToken: TokenLike, options: RecoverOptions = {}): Promise<Recovery> {
     return await this.#open(async () => await this.#mutations.recover(recoveryToken, options));
+  }
+
+  async importSession(
+    foreignId: string,
+    options: WithMaps<CreateOptions> = {},
+  ): Promise<ImportOutcome> {
+    return await this.#open(async () => await this.#mutations.importSession(foreignId, options));
   }
 
   async exchange(foreignId: string, options: RequestOptions = {}): Promise<Exchange> {
@@ -312,6 +346,13 @@ class AuthorityClient implements SessionClient {
     options: RevokeSubjectOptions = {},
   ): Promise<SubjectRevocation> {
     return await this.#open(async () => await this.#revocations.revokeSubject(subject, options));
+  }
+
+  async revokeProviderSessions(
+    logout: ProviderLogin,
+    options: RevokeProviderOptions = {},
+  ): Promise<ProviderRevocation> {
+    return await this.#open(async () => await this.#revocations.revokeProvider(logout, options));
   }
 
   async revokeTenant(options: RevokeTenantOptions = {}): Promise<TenantRevocation> {

@@ -30,6 +30,7 @@
  *   subject, policy or lifetime.
  * - `recovery-not-allowed`: the session's policy does not allow recovery.
  * - `session-still-live`: the session cannot be recovered, because it has not expired.
+ * - `provider-logged-out`: the OpenID Connect provider has already ended this login.
  * - `rate-limited`: the caller or the subject has exceeded a rate limit.
  * - `overloaded`: the authority is shedding load.
  * - `too-many-cutoffs`: `revokeTenant` was called with a `clientId`, but the tenant already has
@@ -63,6 +64,7 @@ export type FailureReason =
   | "subject-already-bound"
   | "recovery-not-allowed"
   | "session-still-live"
+  | "provider-logged-out"
   | "rate-limited"
   | "overloaded"
   | "too-many-cutoffs"

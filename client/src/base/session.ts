@@ -76,6 +76,17 @@ export type Propagation = "committed" | "replicated" | "everywhere";
  */
 export type BindingMode = "off" | "warn" | "enforce";
 
+/**
+ * The result of importing a session from another store.
+ *
+ * - `imported`: this call created the session.
+ * - `present`: the session was imported earlier and is live.
+ * - `ended`: the session was imported earlier and has ended. It is never imported again.
+ * - `expired`: one of the session's deadlines has passed.
+ * - `over-limit`: the subject or device is at its session limit.
+ */
+export type ImportOutcome = "imported" | "present" | "ended" | "expired" | "over-limit";
+
 /** A device field that a validation can compare between the request and the session. */
 export type BindingField = "ip_address" | "user_agent" | "device_id";
 
@@ -188,6 +199,25 @@ export interface Session {
   readonly replacesSessionId: string;
   /** When and why the session ended, or `undefined` while it is active. */
   readonly ended: SessionEnd | undefined;
+  /** The login at an OpenID Connect provider that the session was created for, if any. */
+  readonly provider?: ProviderLogin;
+}
+
+/**
+ * The claims of an OpenID Connect ID token or logout token that identify a login at the provider.
+ * At least one of `subject` and `sessionId` is required.
+ */
+export interface ProviderLogin {
+  /** The `iss` claim. */
+  readonly issuer: string;
+  /** Your application's client id at the provider, from the `aud` claim. */
+  readonly clientId: string;
+  /** The `sub` claim. It can differ from the session's subject. */
+  readonly subject?: string | undefined;
+  /** The `sid` claim. */
+  readonly sessionId?: string | undefined;
+  /** The `iat` claim, in milliseconds since the Unix epoch. */
+  readonly issuedAtMs: number;
 }
 
 /**

@@ -4,6 +4,7 @@ import type { OwnMutation } from "../cache/own-mutation.js";
 import type {
   CreateReply,
   RecoverReply,
+  RevokedSession,
   RevokeReply,
   RevokeSubjectCall,
   RevokeSubjectReply,
@@ -82,6 +83,20 @@ export function afterRevoke(
 /** Returns the cache update for revoking an imported session by its old id. */
 export function afterRevokeImported(named: string, reply: RevokeReply): readonly OwnMutation[] {
   return afterRevoke(named, reply, { ...endedBecause("user-logout"), initiatingEntity: "user" });
+}
+
+/**
+ * Returns the cache updates for a provider's logout. Some sessions may have been revoked earlier
+ * for another reason, so the entries are invalidated without a tombstone.
+ */
+export function afterRevokeProvider(revoked: readonly RevokedSession[]): readonly OwnMutation[] {
+  return revoked
+    .filter(({ sessionId }) => isSessionId(sessionId))
+    .map(({ sessionId, revision }) =>
+      revision === undefined
+        ? { kind: "uncertain", sessionId }
+        : { kind: "changed", sessionId, revision },
+    );
 }
 
 /**

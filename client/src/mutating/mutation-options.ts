@@ -1,6 +1,7 @@
 import type {
   InitiatingEntity,
   Propagation,
+  ProviderLogin,
   RevocationReason,
   RotationTrigger,
 } from "../base/session.js";
@@ -67,8 +68,33 @@ export interface LifetimeOptions {
  */
 export interface CreateOptions extends GivenOwner, CreateDetails {}
 
+/** Keys and values, as a plain object or as a map such as `session.attributes`. */
+export type Attributes = Readonly<Record<string, string>> | ReadonlyMap<string, string>;
+
+/** The same options, except that `attributes` or `set` can also be a map. */
+export type WithMaps<Options> = {
+  readonly [Key in keyof Options]: Key extends "attributes" | "set" ? Attributes : Options[Key];
+};
+
+/** The data of a new session. The session gets all of it, or the call fails. */
+export interface SessionData {
+  /** The application's own keys and values. The session's policy limits their number and size. */
+  readonly attributes?: Attributes;
+  /**
+   * Secrets such as a refresh token, which only `getPrivate` returns. They must be enabled in the
+   * authority's configuration.
+   */
+  readonly privateAttributes?: Attributes;
+  /**
+   * The login at an OpenID Connect provider, so that a logout there ends the session. If that
+   * logout has already happened, the call fails with `provider-logged-out`.
+   */
+  readonly provider?: ProviderLogin;
+}
+
 /** The properties of a new session, apart from its subject. */
-export interface CreateDetails extends RequestOptions, AuthenticationFacts, LifetimeOptions {
+export interface CreateDetails
+  extends RequestOptions, AuthenticationFacts, LifetimeOptions, SessionData {
   /** The name of a policy in the authority's configuration. Defaults to `"default"`. */
   readonly policy?: string;
   /**
@@ -83,7 +109,7 @@ export interface CreateDetails extends RequestOptions, AuthenticationFacts, Life
    * `clientName` and `instanceId`, joined by a slash.
    */
   readonly origin?: string;
-  /** The application's own keys and values: at most 64 attributes and 8 KiB in total. */
+  /** The application's own keys and values. The session's policy limits their number and size. */
   readonly attributes?: Readonly<Record<string, string>>;
   /** The party acting on the subject's behalf, such as a support agent, at most 256 bytes. */
   readonly actor?: string;
@@ -119,7 +145,7 @@ export interface ListOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The options of `get` and `history`. */
+/** The options of `get`, `getPrivate` and `history`. */
 export interface GetOptions extends OwnerCondition {
   /**
    * Returns only the attributes with these 1 to 64 keys, plus any that match `prefix`. Without
@@ -147,12 +173,14 @@ export interface RecoverOptions extends RequestOptions {
 
 /** The options of `update`. */
 export interface UpdateOptions extends RequestOptions, OwnerCondition {
-  /**
-   * The attributes to add or overwrite. A session holds at most 64 attributes and 8 KiB in total.
-   */
+  /** The attributes to add or overwrite. The session's policy limits their number and size. */
   readonly set?: Readonly<Record<string, string>>;
-  /** The keys of up to 64 attributes to remove. A key must not also be in `set`. */
+  /** The keys of the attributes to remove. A key must not also be in `set`. */
   readonly remove?: readonly string[];
+  /** The private attributes to add or overwrite. */
+  readonly setPrivate?: Attributes;
+  /** The keys of the private attributes to remove. A key must not also be in `setPrivate`. */
+  readonly removePrivate?: readonly string[];
   /**
    * Makes the update a compare-and-set: it fails with `version-conflict` unless the session has
    * this version. If you pass `undefined` explicitly, the version is not checked, and the client
@@ -168,11 +196,13 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
 }
 
 /**
- * The options of `rotate`. `policy`, `device` and the lifetime options apply to the new session
- * that `bindSubject` creates, and are allowed only together with it. A `periodic` rotation accepts
- * neither `bindSubject` nor authentication data.
+ * The options of `rotate`. `policy`, `device`, the lifetime options and the session data apply to
+ * the new session that `bindSubject` creates, and are allowed only together with it. Attributes are
+ * added to those that the new session inherits. A `periodic` rotation accepts neither `bindSubject`
+ * nor authentication data.
  */
-export interface RotateOptions extends RequestOptions, AuthenticationFacts, LifetimeOptions {
+export interface RotateOptions
+  extends RequestOptions, AuthenticationFacts, LifetimeOptions, SessionData {
   /** The reason for the rotation, which decides whether the old token gets a grace period. */
   readonly trigger: RotationTrigger;
   /**
@@ -187,6 +217,8 @@ export interface RotateOptions extends RequestOptions, AuthenticationFacts, Life
   readonly policy?: string;
   /** The device that the user logged in from. Defaults to the anonymous session's device. */
   readonly device?: DeviceOptions;
+  /** The keys of the anonymous session's attributes that the new session does not inherit. */
+  readonly removeAttributes?: readonly string[];
 }
 
 /** The options that all revocations share. */
@@ -205,6 +237,9 @@ export interface RevocationOptions extends RequestOptions {
    */
   readonly propagation?: Propagation;
 }
+
+/** The options of `revokeProviderSessions`. */
+export type RevokeProviderOptions = Omit<RevocationOptions, "propagation" | "requestId">;
 
 /** The options of `revoke`. */
 export interface RevokeOptions extends RevocationOptions, OwnerCondition {}

@@ -179,3 +179,9 @@ export interface TenantRevocation {
    */
   readonly effectiveWithinMs: number;
 }
+
+/** The result of `revokeProviderSessions`. */
+export interface ProviderRevocation {
+  /** The ids of the matching sessions. They can include sessions that were already revoked. */
+  readonly sessionIds: readonly string[];
+}

@@ -1,8 +1,10 @@
+import type { ProviderLogin } from "../base/session.js";
 import type { TokenLike } from "../base/token.js";
 import {
   flag,
   header,
   instant,
+  type Kind,
   methods,
   name,
   narrowing,
@@ -15,7 +17,7 @@ import {
   whole,
   within,
 } from "../options/kinds.js";
-import { nested, type Shape } from "../options/read-options.js";
+import { having, nested, type Shape } from "../options/read-options.js";
 import { ENTITIES, PROPAGATIONS, REASONS, TRIGGERS } from "../transport/wire-enums.js";
 import type {
   AuthenticationFacts,
@@ -28,9 +30,11 @@ import type {
   RequestOptions,
   RevocationOptions,
   RevokeOptions,
+  RevokeProviderOptions,
   RevokeSubjectOptions,
   RevokeTenantOptions,
   RotateOptions,
+  SessionData,
   UpdateOptions,
 } from "./mutation-options.js";
 import type { OwnerCondition } from "./owner.js";
@@ -43,7 +47,9 @@ import type { OwnerCondition } from "./owner.js";
 
 const DEADLINE_MS_MAX = 3_600_000;
 const PAGE_SIZE_MAX = 500;
-const ATTRIBUTES_MAX = 64;
+const KEYS_MAX = 64;
+/** No policy allows more attributes than this. */
+const ATTRIBUTES_MAX = 1_024;
 /**
  * The longest timeout that a policy may have: 400 days, which is also the browsers' limit for
  * cookies.
@@ -77,12 +83,32 @@ const DEVICE: Shape<DeviceOptions> = {
   userAgent: header,
 };
 
-const REVOCATION: Shape<RevocationOptions> = {
-  ...REQUEST,
+/** The validator for the claims that identify a login at an OpenID Connect provider. */
+export const providerClaims: Kind<ProviderLogin> = having<ProviderLogin>(
+  ["issuer", "clientId", "issuedAtMs"],
+  { issuer: name, clientId: name, subject: name, sessionId: name, issuedAtMs: instant },
+);
+
+/** The validators for the data of a new session. */
+export const SESSION_DATA: Shape<SessionData> = {
+  attributes: textsByName,
+  privateAttributes: textsByName,
+  provider: narrowing(providerClaims),
+};
+
+/** The validators for the options of `revokeProviderSessions`. */
+export const REVOKE_PROVIDER: Shape<RevokeProviderOptions> = {
+  deadlineMs: REQUEST.deadlineMs,
+  signal,
   reason: oneOf(REASONS),
   initiatingEntity: oneOf(ENTITIES),
   reasonAdmin: text,
   reasonUser: text,
+};
+
+const REVOCATION: Shape<RevocationOptions> = {
+  ...REQUEST,
+  ...REVOKE_PROVIDER,
   propagation: oneOf(PROPAGATIONS),
 };
 
@@ -96,14 +122,15 @@ export const CREATE: Shape<OwnerCondition & CreateDetails> = {
   clientId: text,
   device: nested(DEVICE),
   origin: text,
+  ...SESSION_DATA,
   attributes: textsByName,
   actor: text,
 };
 
-/** The validators for the options of `get` and `history`. */
+/** The validators for the options of `get`, `getPrivate` and `history`. */
 export const GET: Shape<GetOptions> = {
   ...OWNER,
-  keys: narrowing(texts(1, ATTRIBUTES_MAX)),
+  keys: narrowing(texts(1, KEYS_MAX)),
   prefix: narrowing(name),
   signal,
 };
@@ -122,6 +149,8 @@ export const UPDATE: Shape<UpdateOptions> = {
   ...OWNER,
   set: textsByName,
   remove: texts(0, ATTRIBUTES_MAX),
+  setPrivate: textsByName,
+  removePrivate: texts(0, ATTRIBUTES_MAX),
   expectedVersion: whole(0, Number.MAX_SAFE_INTEGER),
   invalidateCaches: flag,
 };
@@ -135,6 +164,8 @@ export const ROTATE: Shape<RotateOptions> = {
   bindSubject: narrowing(name),
   policy: text,
   device: nested(DEVICE),
+  ...SESSION_DATA,
+  removeAttributes: texts(0, ATTRIBUTES_MAX),
 };
 
 /** The validators for the options of `recover`. */

@@ -1,12 +1,15 @@
 import { SessionAuthorityError } from "../base/errors.js";
-import type { AttributeVersion, Session } from "../base/session.js";
+import type { AttributeVersion, ImportOutcome, Session } from "../base/session.js";
 import { recoverableIdOf, sessionIdOf, Token, type TokenLike } from "../base/token.js";
 import { readOptions } from "../options/read-options.js";
+import { unsupported } from "../transport/custom-transport.js";
 import { hasExpectedOwner, sessionNotFound } from "../transport/owned-session.js";
 import type {
   CallOptions,
+  CreateCall,
   CreateReply,
   ForeignCall,
+  GetCall,
   LifetimeCall,
   RecoverReply,
 } from "../transport/transport.js";
@@ -20,6 +23,7 @@ import type {
   RequestOptions,
   RotateOptions,
   UpdateOptions,
+  WithMaps,
 } from "./mutation-options.js";
 import type {
   CreatedSession,
@@ -40,6 +44,8 @@ import {
   readSubject,
   readToken,
 } from "./read-arguments.js";
+import { Revocations } from "./revocations.js";
+import { findIgnored, ignoredOption, readSessionData, toMap } from "./session-data.js";
 
 const STILL_LIVE = "session-still-live";
 
@@ -51,52 +57,41 @@ export class Mutations {
     this.#calls = calls;
   }
 
-  async create(given: CreateOptions): Promise<CreatedSession> {
+  async create(given: WithMaps<CreateOptions>): Promise<CreatedSession> {
     const options = readOptions(given, CREATE);
-    const { tenantId, clientName, instanceId, randomness } = this.#calls.options;
-    const reply = await this.#calls.transport.create(
-      {
-        tenantId,
-        subject: ownerToCreate(options),
-        policy: options.policy ?? "",
-        clientId: options.clientId ?? "",
-        device: readDevice(options.device),
-        origin: options.origin ?? `${clientName}/${instanceId}`.slice(0, 128),
-        aal: options.aal ?? 0,
-        amr: options.amr ?? [],
-        authenticatedAtMs: options.authenticatedAtMs,
-        attributes: new Map(Object.entries(options.attributes ?? {})),
-        actor: options.actor ?? "",
-        requestId: this.#calls.requestId(options),
-        retrySecret: randomness.secret(),
-        ...lifetimeOf(options),
-      },
-      this.#calls.callOptions(options),
-    );
+    const call = this.#createCall(options);
+    const reply = await this.#calls.transport.create(call, this.#calls.callOptions(options));
     this.#calls.apply(afterCreate(reply));
+    const { privateAttributes = new Map(), provider } = call;
+    await this.#revokeIfIgnored(findIgnored({ privateAttributes, provider }, reply), reply.token);
     return createdSession(reply);
   }
 
+  async importSession(id: string, given: WithMaps<CreateOptions>): Promise<ImportOutcome> {
+    const foreignId = readForeignId(id);
+    const options = readOptions(given, CREATE);
+    const { transport } = this.#calls;
+    if (transport.importSession === undefined) throw unsupported("importSession");
+    const call = { ...this.#createCall(options), foreignId };
+    return await transport.importSession(call, this.#calls.callOptions(options));
+  }
+
   async get(id: string, given: GetOptions): Promise<Session> {
-    const options = readOptions(given, GET);
-    const sessionId = readSessionId(id);
-    const call = {
-      sessionId,
-      ...this.#calls.owner(options),
-      keys: options.keys,
-      prefix: options.prefix,
-    };
-    const session = await this.#calls.transport.get(call, this.#calls.callOptions(options));
+    const [call, options] = this.#getCall(id, given);
+    const session = await this.#calls.transport.get(call, options);
     // An older authority ignores the owner condition, so check it here too.
-    if (!hasExpectedOwner(session, call)) throw sessionNotFound(sessionId);
+    if (!hasExpectedOwner(session, call)) throw sessionNotFound(call.sessionId);
     return session;
   }
 
   async history(id: string, given: GetOptions): Promise<readonly AttributeVersion[]> {
-    const options = readOptions(given, GET);
-    const { keys, prefix } = options;
-    const call = { sessionId: readSessionId(id), ...this.#calls.owner(options), keys, prefix };
-    return await this.#calls.transport.history(call, this.#calls.callOptions(options));
+    return await this.#calls.transport.history(...this.#getCall(id, given));
+  }
+
+  async getPrivate(id: string, given: GetOptions): Promise<ReadonlyMap<string, string>> {
+    const { transport } = this.#calls;
+    if (transport.getPrivate === undefined) throw unsupported("getPrivate");
+    return await transport.getPrivate(...this.#getCall(id, given));
   }
 
   async list(of: string, given: ListOptions): Promise<SessionPage> {
@@ -120,16 +115,20 @@ export class Mutations {
     };
   }
 
-  async update(id: string, given: UpdateOptions): Promise<UpdatedSession> {
+  async update(id: string, given: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
     const options = readOptions(given, UPDATE);
     const sessionId = readSessionId(id);
     this.#calls.warnIfUndefined(options, "expectedVersion");
+    const setPrivate = toMap(options.setPrivate);
+    const { removePrivate = [] } = options;
     const call = this.#calls.transport.update(
       {
         ...this.#calls.owner(options),
         sessionId,
-        set: new Map(Object.entries(options.set ?? {})),
+        set: toMap(options.set),
         remove: options.remove ?? [],
+        setPrivate,
+        removePrivate,
         expectedVersion: options.expectedVersion,
         invalidateCaches: options.invalidateCaches ?? false,
         requestId: this.#calls.requestId(options),
@@ -143,6 +142,9 @@ export class Mutations {
         ? { kind: "uncertain", sessionId }
         : { kind: "changed", sessionId, revision },
     ]);
+    if (setPrivate.size + removePrivate.length > 0 && reply.privateApplied !== true) {
+      throw ignoredOption("private attributes", "only the other attributes were changed");
+    }
     return { session, revision };
   }
 
@@ -151,6 +153,7 @@ export class Mutations {
     const options = readRotation(given);
     const sessionId = sessionIdOf(text);
     if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
+    const data = { ...readSessionData(options), removeAttributes: options.removeAttributes ?? [] };
     const call = this.#calls.transport.rotate(
       {
         tenantId: this.#calls.options.tenantId,
@@ -163,6 +166,7 @@ export class Mutations {
         requestId: this.#calls.requestId(options),
         policy: options.policy ?? "",
         device: options.device && readDevice(options.device),
+        ...data,
         ...lifetimeOf(options),
       },
       this.#calls.callOptions(options),
@@ -174,6 +178,7 @@ export class Mutations {
       return { kind: "invalid", outcome, ...(ended === undefined ? {} : { ended }) };
     }
     if (session === undefined) return { kind: "invalid", outcome: "not-found" };
+    await this.#revokeIfIgnored(findIgnored(data, { ...reply, session }), reply.token);
     return {
       kind: "rotated",
       session,
@@ -234,6 +239,43 @@ export class Mutations {
     const reply = await this.#calls.transport.revokeImported(...this.#foreignCall(id, given));
     if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
     return { found: reply?.found ?? false };
+  }
+
+  /** Ends a new session that lacks some of its data, so that no user is logged in without it. */
+  async #revokeIfIgnored(option: string | undefined, token: string): Promise<void> {
+    if (option === undefined) return;
+    // This only frees the session early. Its token is never returned, so it cannot be used.
+    await Promise.allSettled([
+      new Revocations(this.#calls, { effectiveWithinMs: 0 }).revoke({ token }, {}),
+    ]);
+    throw ignoredOption(option, "the new session was discarded");
+  }
+
+  #createCall(options: WithMaps<CreateOptions>): CreateCall {
+    const { tenantId, clientName, instanceId, randomness } = this.#calls.options;
+    return {
+      tenantId,
+      subject: ownerToCreate(options),
+      policy: options.policy ?? "",
+      clientId: options.clientId ?? "",
+      device: readDevice(options.device),
+      origin: options.origin ?? `${clientName}/${instanceId}`.slice(0, 128),
+      aal: options.aal ?? 0,
+      amr: options.amr ?? [],
+      authenticatedAtMs: options.authenticatedAtMs,
+      ...readSessionData(options),
+      actor: options.actor ?? "",
+      requestId: this.#calls.requestId(options),
+      retrySecret: randomness.secret(),
+      ...lifetimeOf(options),
+    };
+  }
+
+  #getCall(id: string, given: GetOptions): [GetCall, CallOptions] {
+    const options = readOptions(given, GET);
+    const { keys, prefix } = options;
+    const call = { sessionId: readSessionId(id), ...this.#calls.owner(options), keys, prefix };
+    return [call, this.#calls.callOptions(options)];
   }
 
   #foreignCall(id: string, given: RequestOptions): [ForeignCall, CallOptions] {

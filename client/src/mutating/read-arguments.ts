@@ -9,6 +9,8 @@ import type { RevokeCall, RevokeSubjectCall } from "../transport/transport.js";
 import type { DeviceOptions, RevokeSubjectOptions, RotateOptions } from "./mutation-options.js";
 import { ROTATE, TARGET } from "./mutation-shapes.js";
 
+const LOGIN_DATA = ["attributes", "removeAttributes", "privateAttributes", "provider"] as const;
+
 /** A session to revoke: its id, and the target to send to the authority. */
 interface NamedTarget {
   readonly sessionId: string;
@@ -63,6 +65,14 @@ export function readDevice({ id, name, ipAddress, userAgent }: DeviceOptions = {
 /** Validates the options of a rotation. `trigger` is required, because no default would be safe. */
 export function readRotation(given: unknown): RotateOptions {
   const options = readOptions(given, ROTATE);
+  // An older authority would ignore these options instead of rejecting them.
+  const misplaced = LOGIN_DATA.find((option) => options[option] !== undefined);
+  if (misplaced !== undefined && options.bindSubject === undefined) {
+    throw argumentError(
+      misplaced,
+      `Cannot use ${misplaced} without bindSubject. Call update instead`,
+    );
+  }
   return { ...options, trigger: ROTATE.trigger(options.trigger, "trigger") };
 }
 

@@ -1,16 +1,34 @@
-import type { SessionEnd } from "../base/session.js";
-import { readOptions } from "../options/read-options.js";
+import type { ProviderLogin, SessionEnd } from "../base/session.js";
+import { readArgument, readOptions } from "../options/read-options.js";
+import { unsupported } from "../transport/custom-transport.js";
 import { NOTHING_FOUND } from "../transport/owned-session.js";
 import type { CallOptions, RevocationWords } from "../transport/transport.js";
-import { afterRevoke, afterRevokeSubject, afterRevokeTenant } from "./cache-updates.js";
+import {
+  afterRevoke,
+  afterRevokeProvider,
+  afterRevokeSubject,
+  afterRevokeTenant,
+} from "./cache-updates.js";
 import type {
   RevokeOptions,
+  RevokeProviderOptions,
   RevokeSubjectOptions,
   RevokeTarget,
   RevokeTenantOptions,
 } from "./mutation-options.js";
-import type { Revocation, SubjectRevocation, TenantRevocation } from "./mutation-results.js";
-import { REVOKE, REVOKE_SUBJECT, REVOKE_TENANT } from "./mutation-shapes.js";
+import type {
+  ProviderRevocation,
+  Revocation,
+  SubjectRevocation,
+  TenantRevocation,
+} from "./mutation-results.js";
+import {
+  providerClaims,
+  REVOKE,
+  REVOKE_PROVIDER,
+  REVOKE_SUBJECT,
+  REVOKE_TENANT,
+} from "./mutation-shapes.js";
 import type { OwnCalls } from "./own-calls.js";
 import { readScope, readSubject, readTarget } from "./read-arguments.js";
 
@@ -77,6 +95,24 @@ export class Revocations {
     );
     this.#calls.apply(afterRevokeSubject(call, reply));
     return reply;
+  }
+
+  async revokeProvider(
+    claims: ProviderLogin,
+    given: RevokeProviderOptions,
+  ): Promise<ProviderRevocation> {
+    const logout = readArgument(claims, "logout", providerClaims);
+    const options = readOptions(given, REVOKE_PROVIDER);
+    const {
+      transport,
+      options: { tenantId },
+    } = this.#calls;
+    if (transport.revokeProvider === undefined) throw unsupported("revokeProvider");
+    const call = { tenantId, logout, ...this.#words(options) };
+    // If the outcome is unknown, so are the sessions. Their events arrive through the log.
+    const revoked = await transport.revokeProvider(call, this.#callOptions(options));
+    this.#calls.apply(afterRevokeProvider(revoked));
+    return { sessionIds: revoked.map(({ sessionId }) => sessionId) };
   }
 
   async revokeTenant(given: RevokeTenantOptions): Promise<TenantRevocation> {

@@ -1,3 +1,5 @@
+import { types } from "node:util";
+
 import { describeValue, InvalidArgumentError, wrongValue } from "../base/invalid-argument.js";
 import { outOfRange } from "../base/out-of-range.js";
 import { Token, type TokenLike } from "../base/token.js";
@@ -170,11 +172,12 @@ export function texts(itemsMin: number, itemsMax: number): Kind<readonly string[
 /** Accepts up to 16 authentication methods, which is the authority's limit. */
 export const methods: Kind<readonly string[]> = texts(0, 16);
 
-/** Accepts a plain object with string values, and returns a copy. */
+/** Accepts a plain object or a `Map` of strings, and returns a copy. */
 export const textsByName: Kind<Readonly<Record<string, string>>> = (given, option) => {
-  const takes = "a plain object whose values are strings";
-  if (!isPlainObject(given)) throw wrongValue(option, takes, given);
-  const entries = Object.entries(given);
+  const takes = "a plain object or a Map whose values are strings";
+  const isMap = types.isMap(given) && [...given.keys()].every(isText);
+  if (!isMap && !isPlainObject(given)) throw wrongValue(option, takes, given);
+  const entries = isMap ? [...given] : Object.entries(given);
   if (!entries.every((entry): entry is [string, string] => isText(entry[1]))) {
     const [, value] = entries.find((entry) => !isText(entry[1])) ?? [];
     throw new InvalidArgumentError(option, `${takes}; one value is ${describeValue(value)}`);

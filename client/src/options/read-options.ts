@@ -44,6 +44,18 @@ export function nested<Options>(shape: Shape<Options>): Kind<Options> {
   return (given, option) => shaped(shape, `${option}.`)(given, option);
 }
 
+/** Creates the validator for a nested object with required keys. */
+export function having<Options>(
+  required: readonly (keyof Options & string)[],
+  shape: Shape<Options>,
+): Kind<Options> {
+  return (given, option) => {
+    const read = nested(shape)(given, option);
+    for (const key of required) shape[key](read[key], `${option}.${key}`);
+    return read;
+  };
+}
+
 function shaped<Options>(shape: Shape<Options>, prefix: string): Kind<Options> {
   const kinds: Readonly<Record<string, Kind<unknown>>> = shape;
   return (given, option) => {

@@ -162,7 +162,8 @@ function refuseIfGiven(options: Readonly<Record<string, unknown>>): void {
   if (given !== undefined) throw unsupported(given);
 }
 
-function unsupported(feature: string): SessionAuthorityError {
+/** Creates the error for a call that a custom transport lacks. */
+export function unsupported(feature: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "not-implemented",
     applied: "no",

@@ -14,9 +14,13 @@ import { changeOwned, type Naming, NOTHING_FOUND, sessionNotFound } from "./owne
 import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.js";
 import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
 import {
+  fromImportResponse,
+  fromRevokeProviderResponse,
   fromRevokeResponse,
   fromRevokeSubjectResponse,
   fromRevokeTenantResponse,
+  toImportRequest,
+  toRevokeProviderRequest,
   toRevokeRequest,
   toRevokeSubjectRequest,
   toRevokeTenantRequest,
@@ -36,7 +40,7 @@ import type { CallOptions, GetCall, RevokeReply, Transport } from "./transport.j
 import { callWithRetries, type CallParts } from "./unary-call.js";
 import { validateCalls } from "./validate-calls.js";
 import { fromOutcome } from "./wire-enums.js";
-import { fromHistory, fromSession } from "./wire-session.js";
+import { fromHistory, fromPrivate, fromSession } from "./wire-session.js";
 
 /** Builds the transport. It connects when the first call is made. */
 export function createGrpcTransport(options: RouteOptions): Transport {
@@ -77,7 +81,7 @@ export function createGrpcTransport(options: RouteOptions): Transport {
 
 function sessionCalls(
   parts: CallParts<SessionServiceClient>,
-): Pick<Transport, "touch" | "reportRefusals" | "get" | "history" | "list"> {
+): Pick<Transport, "touch" | "reportRefusals" | "get" | "getPrivate" | "history" | "list"> {
   return {
     touch: async (uses, options) =>
       await callWithRetries(parts, options, {
@@ -99,6 +103,15 @@ function sessionCalls(
       });
     },
     get: async (call, options) => await getSession(parts, call, options),
+    getPrivate: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "GetSession",
+        send:
+          (client) =>
+          (...rest) =>
+            client.getSession({ ...toGetRequest(call), includePrivate: true }, ...rest),
+        read: fromPrivate,
+      }),
     history: async (call, options) =>
       await callWithRetries(parts, options, {
         method: "GetSession",
@@ -147,7 +160,7 @@ function toGetRequest({ sessionId, tenantId, subject, keys, prefix }: GetCall): 
 
 function mutations(
   parts: CallParts<SessionServiceClient>,
-): Pick<Transport, "create" | "rotate" | "recover" | "update" | "exchange"> {
+): Pick<Transport, "create" | "rotate" | "recover" | "update" | "importSession" | "exchange"> {
   return {
     create: async (call, options) =>
       await callWithRetries(parts, options, {
@@ -193,6 +206,15 @@ function mutations(
             read: fromUpdateResponse,
           }),
       }),
+    importSession: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "ImportSessions",
+        send:
+          (client) =>
+          (...rest) =>
+            client.importSessions(toImportRequest(call, call.foreignId), ...rest),
+        read: fromImportResponse,
+      }),
     exchange: async (call, options) =>
       await callWithRetries(parts, options, {
         method: "ExchangeSession",
@@ -209,7 +231,7 @@ function mutations(
 function revocations({
   calls,
   revocations: parts,
-}: Routes): Pick<Transport, "revoke" | "revokeSubject" | "revokeTenant" | "revokeImported"> {
+}: Routes): Pick<Transport, Extract<keyof Transport, `revoke${string}`>> {
   return {
     revoke: async (call, options) => {
       async function change(naming: Naming, left: CallOptions): Promise<RevokeReply> {
@@ -239,6 +261,15 @@ function revocations({
           (...rest) =>
             client.revokeSubjectSessions(toRevokeSubjectRequest(call), ...rest),
         read: fromRevokeSubjectResponse,
+      }),
+    revokeProvider: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "RevokeProviderSessions",
+        send:
+          (client) =>
+          (...rest) =>
+            client.revokeProviderSessions(toRevokeProviderRequest(call), ...rest),
+        read: fromRevokeProviderResponse,
       }),
     revokeTenant: async (call, options) =>
       await callWithRetries(parts, options, {

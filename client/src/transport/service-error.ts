@@ -52,6 +52,7 @@ const REASONS: ReadonlyMap<string, { reason: FailureReason; applied: "no" | "unk
     NOT_STARTED: { reason: "not-started", applied: "no" },
     TENANT_LIMIT_REACHED: { reason: "tenant-limit-reached", applied: "no" },
     SESSION_STILL_LIVE: { reason: "session-still-live", applied: "no" },
+    PROVIDER_LOGGED_OUT: { reason: "provider-logged-out", applied: "unknown" },
   } satisfies Record<string, { reason: FailureReason; applied: "no" | "unknown" }>),
 );
 

@@ -1,8 +1,10 @@
 import * as wire from "@coatcheck/proto";
 
+import { unusableReply } from "../base/errors.js";
 import { isSameRevision } from "../base/revision.js";
-import type { ValidationReply } from "../base/session.js";
+import type { ImportOutcome, ValidationReply } from "../base/session.js";
 import type { Naming } from "./owned-session.js";
+import { fromItemStatus } from "./service-error.js";
 import type {
   ValidateCall,
   CreateCall,
@@ -14,11 +16,14 @@ import type {
   ReportCall,
   RotateCall,
   RotateReply,
+  SessionDataCall,
   SessionUse,
   UpdateCall,
   UpdateReply,
   RevocationWords,
   RevokeCall,
+  RevokedSession,
+  RevokeProviderCall,
   RevokeReply,
   RevokeSubjectCall,
   RevokeSubjectReply,
@@ -34,7 +39,7 @@ import {
   PROPAGATIONS,
   REASONS,
 } from "./wire-enums.js";
-import { fromSession, fromSessionEnd } from "./wire-session.js";
+import { fromSession, fromSessionEnd, toProvider } from "./wire-session.js";
 import {
   fromDuration,
   fromOptionalRevision,
@@ -43,6 +48,16 @@ import {
   toTimestamp,
   fromRevision,
 } from "./wire-values.js";
+
+const NO_BYTES = Buffer.alloc(0);
+
+const IMPORT_OUTCOMES = new Map<wire.ImportOutcome, ImportOutcome>([
+  [wire.ImportOutcome.IMPORTED, "imported"],
+  [wire.ImportOutcome.PRESENT, "present"],
+  [wire.ImportOutcome.ENDED, "ended"],
+  [wire.ImportOutcome.EXPIRED, "expired"],
+  [wire.ImportOutcome.OVER_LIMIT, "over-limit"],
+]);
 
 /**
  * Encodes a validation request. It never carries requirements, a binding or an audience: the client
@@ -136,7 +151,7 @@ export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
     aal: call.aal,
     amr: [...call.amr],
     authenticatedAt: toTimestamp(call.authenticatedAtMs),
-    attributes: new Map(call.attributes),
+    ...toSessionData(call),
     actor: call.actor,
     requestId: call.requestId,
     retrySecret: call.retrySecret,
@@ -152,6 +167,33 @@ export function fromCreateResponse(response: wire.CreateSessionResponse): Create
     recoveryToken: response.recoveryToken,
     evicted: response.evicted,
     revision: fromOptionalRevision(response.revision),
+    privateApplied: response.privateApplied,
+  };
+}
+
+/** Encodes an ImportSessions request for one session. */
+export function toImportRequest(call: CreateCall, foreignId: string): wire.ImportSessionsRequest {
+  const session = { ...toCreateRequest(call), tenantId: "", requestId: "", retrySecret: NO_BYTES };
+  const items = [{ foreignId, session, idleExpiresAt: undefined }];
+  return { tenantId: call.tenantId, items, dryRun: false };
+}
+
+/** Decodes the ImportSessions response for one session. Throws that session's error. */
+export function fromImportResponse({ results }: wire.ImportSessionsResponse): ImportOutcome {
+  const [result] = results;
+  if (result?.error !== undefined) throw fromItemStatus("ImportSessions", result.error);
+  const outcome = result && IMPORT_OUTCOMES.get(result.outcome);
+  if (outcome === undefined) throw unusableReply("the outcome of the import is missing");
+  return outcome;
+}
+
+function toSessionData(
+  call: SessionDataCall,
+): Pick<wire.CreateSessionRequest, "attributes" | "privateAttributes" | "provider"> {
+  return {
+    attributes: new Map(call.attributes),
+    privateAttributes: new Map(call.privateAttributes),
+    provider: call.provider && toProvider(call.provider),
   };
 }
 
@@ -168,6 +210,8 @@ export function toUpdateRequest(call: UpdateCall, naming: Naming): wire.UpdateSe
     ownedSessionId: naming === "owned" ? call.sessionId : "",
     set: new Map(call.set),
     remove: [...call.remove],
+    setPrivate: new Map(call.setPrivate),
+    removePrivate: [...(call.removePrivate ?? [])],
     expectedVersion: call.expectedVersion === undefined ? undefined : BigInt(call.expectedVersion),
     invalidateCaches: call.invalidateCaches,
     requestId: call.requestId,
@@ -179,6 +223,7 @@ export function fromUpdateResponse(response: wire.UpdateSessionResponse): Update
   return {
     session: fromSession(response.session),
     revision: fromOptionalRevision(response.revision),
+    privateApplied: response.privateApplied,
   };
 }
 
@@ -196,6 +241,8 @@ export function toRotateRequest(call: RotateCall): wire.RotateSessionRequest {
     policy: call.policy,
     lifetime: toLifetime(call),
     device: call.device && { ...call.device },
+    ...toSessionData(call),
+    removeAttributes: [...(call.removeAttributes ?? [])],
   };
 }
 
@@ -211,6 +258,7 @@ export function fromRotateResponse(response: wire.RotateSessionResponse): Rotate
     revision: fromOptionalRevision(response.revision),
     replacedRevision: fromOptionalRevision(response.replacedRevision),
     ended: fromSessionEnd(response.ended),
+    privateApplied: response.privateApplied,
   };
 }
 
@@ -306,6 +354,28 @@ export function fromRevokeSubjectResponse(
     achieved: fromPropagation(response.achieved),
     effectiveWithinMs: fromDuration(response.effectiveWithin, Number.POSITIVE_INFINITY),
   };
+}
+
+/** Encodes a RevokeProviderSessions request. */
+export function toRevokeProviderRequest(
+  call: RevokeProviderCall,
+): wire.RevokeProviderSessionsRequest {
+  return {
+    ...call,
+    logout: toProvider(call.logout),
+    reason: REASONS[call.reason],
+    initiatingEntity: ENTITIES[call.initiatingEntity],
+  };
+}
+
+/** Decodes a RevokeProviderSessions response. */
+export function fromRevokeProviderResponse(
+  response: wire.RevokeProviderSessionsResponse,
+): RevokedSession[] {
+  return response.sessions.map(({ sessionId, revision }) => ({
+    sessionId,
+    revision: fromOptionalRevision(revision),
+  }));
 }
 
 /** Encodes a RevokeTenantSessions request. */

@@ -7,8 +7,10 @@ import type {
   AttributeVersion,
   BindingField,
   Device,
+  ImportOutcome,
   InitiatingEntity,
   Propagation,
+  ProviderLogin,
   RevocationReason,
   RotationTrigger,
   Session,
@@ -67,8 +69,20 @@ export interface LifetimeCall {
   readonly notAfterMs: number | undefined;
 }
 
+/** The data of a new session. */
+export interface SessionDataCall {
+  readonly attributes?: ReadonlyMap<string, string>;
+  readonly privateAttributes?: ReadonlyMap<string, string>;
+  readonly provider?: ProviderLogin | undefined;
+}
+
+/** Whether the request's private attributes were stored. An older authority ignores them. */
+interface PrivateReply {
+  readonly privateApplied?: boolean;
+}
+
 /** A session to create. */
-export interface CreateCall extends LifetimeCall {
+export interface CreateCall extends LifetimeCall, SessionDataCall {
   readonly tenantId: string;
   readonly subject: string;
   readonly policy: string;
@@ -85,7 +99,7 @@ export interface CreateCall extends LifetimeCall {
 }
 
 /** The reply to a creation. */
-export interface CreateReply {
+export interface CreateReply extends PrivateReply {
   readonly session: Session;
   readonly token: string;
   /** Empty if the policy does not allow recovery. */
@@ -131,19 +145,21 @@ export interface UpdateCall extends OwnerCall {
   readonly sessionId: string;
   readonly set: ReadonlyMap<string, string>;
   readonly remove: readonly string[];
+  readonly setPrivate?: ReadonlyMap<string, string>;
+  readonly removePrivate?: readonly string[];
   readonly expectedVersion: number | undefined;
   readonly invalidateCaches: boolean;
   readonly requestId: string;
 }
 
 /** The changed session. */
-export interface UpdateReply {
+export interface UpdateReply extends PrivateReply {
   readonly session: Session;
   readonly revision: Revision | undefined;
 }
 
 /** A token to replace, and the reason. */
-export interface RotateCall extends LifetimeCall {
+export interface RotateCall extends LifetimeCall, SessionDataCall {
   /** The tenant that the session must belong to. */
   readonly tenantId: string;
   readonly token: string;
@@ -159,6 +175,7 @@ export interface RotateCall extends LifetimeCall {
    */
   readonly policy: string;
   readonly device: Device | undefined;
+  readonly removeAttributes?: readonly string[];
   readonly aal: number;
   readonly amr: readonly string[];
   readonly authenticatedAtMs: number | undefined;
@@ -166,7 +183,7 @@ export interface RotateCall extends LifetimeCall {
 }
 
 /** The response to a rotation: the new token, or the outcome that prevented it. */
-export interface RotateReply {
+export interface RotateReply extends PrivateReply {
   readonly outcome: ValidationOutcome;
   readonly session: Session | undefined;
   readonly token: string;
@@ -255,6 +272,18 @@ export interface RevokeSubjectReply {
   readonly effectiveWithinMs: number;
 }
 
+/** A logout at an OpenID Connect provider. */
+export interface RevokeProviderCall extends Omit<RevocationWords, "propagation" | "requestId"> {
+  readonly tenantId: string;
+  readonly logout: ProviderLogin;
+}
+
+/** A session that a provider's logout matched, and the revision of its revocation. */
+export interface RevokedSession {
+  readonly sessionId: string;
+  readonly revision: Revision | undefined;
+}
+
 /** The sessions of a tenant to end, or to count. */
 export interface RevokeTenantCall extends RevocationWords {
   readonly tenantId: string;
@@ -339,6 +368,8 @@ export interface Transport {
   get(call: GetCall, options: CallOptions): Promise<Session>;
   /** Reads earlier versions of a session's attributes, newest first. */
   history(call: GetCall, options: CallOptions): Promise<readonly AttributeVersion[]>;
+  /** Reads a session's private attributes. */
+  getPrivate?(call: GetCall, options: CallOptions): Promise<ReadonlyMap<string, string>>;
   /** Returns one page of a subject's live sessions. */
   list(call: ListCall, options: CallOptions): Promise<ListReply>;
   /** Changes a session's attributes. */
@@ -347,6 +378,11 @@ export interface Transport {
   rotate(call: RotateCall, options: CallOptions): Promise<RotateReply>;
   /** Continues a session that expired through inactivity as a new session. */
   recover(call: RecoverCall, options: CallOptions): Promise<RecoverReply>;
+  /** Imports one session from another store. */
+  importSession?(
+    call: CreateCall & Pick<ForeignCall, "foreignId">,
+    options: CallOptions,
+  ): Promise<ImportOutcome>;
   /** Issues the first token of an imported session. Resolves with `undefined` for an unknown id. */
   exchange(call: ForeignCall, options: CallOptions): Promise<ForeignReply<RotateReply>>;
   /** Revokes an imported session by its old id. Resolves with `undefined` for an unknown id. */
@@ -355,6 +391,11 @@ export interface Transport {
   revoke(call: RevokeCall, options: CallOptions): Promise<RevokeReply>;
   /** Revokes a subject's sessions. */
   revokeSubject(call: RevokeSubjectCall, options: CallOptions): Promise<RevokeSubjectReply>;
+  /** Revokes the sessions that match a logout at an OpenID Connect provider. */
+  revokeProvider?(
+    call: RevokeProviderCall,
+    options: CallOptions,
+  ): Promise<readonly RevokedSession[]>;
   /** Revokes a tenant's sessions, or counts them in a dry run. */
   revokeTenant(call: RevokeTenantCall, options: CallOptions): Promise<RevokeTenantReply>;
   /**

@@ -5,11 +5,12 @@ import type {
   AttributeVersion,
   BindingPolicy,
   Device,
+  ProviderLogin,
   Session,
   SessionEnd,
 } from "../base/session.js";
 import { fromBindingMode, fromEntity, fromReason, fromState } from "./wire-enums.js";
-import { fromTimestamp } from "./wire-values.js";
+import { fromTimestamp, toTimestamp } from "./wire-values.js";
 
 /** Decodes when and why a session ended; undefined if it is live. */
 export function fromSessionEnd(end: wire.SessionEnd | undefined): SessionEnd | undefined {
@@ -62,6 +63,24 @@ export function fromSession(session: wire.Session | undefined): CompleteSession 
     attributes: session.attributes.size === 0 ? NO_ATTRIBUTES : new FrozenMap(session.attributes),
     replacesSessionId: session.replacesSessionId,
     ended: fromSessionEnd(session.ended),
+    ...(session.provider && { provider: fromProvider(session.provider) }),
+  });
+}
+
+/** Encodes the claims of a login at an OpenID Connect provider. */
+export function toProvider(login: ProviderLogin): wire.ProviderLogin {
+  const { issuer, clientId, subject = "", sessionId = "", issuedAtMs } = login;
+  return { issuer, clientId, subject, sessionId, issuedAt: toTimestamp(issuedAtMs) };
+}
+
+function fromProvider(login: wire.ProviderLogin): ProviderLogin {
+  const { issuer, clientId, subject, sessionId, issuedAt } = login;
+  return Object.freeze({
+    issuer,
+    clientId,
+    ...(subject !== "" && { subject }),
+    ...(sessionId !== "" && { sessionId }),
+    issuedAtMs: fromTimestamp(issuedAt) ?? 0,
   });
 }
 
@@ -89,16 +108,23 @@ function fromBindingPolicy(policy: wire.Session["bindingPolicy"]): BindingPolicy
  * empty history.
  */
 export function fromHistory({ history }: wire.GetSessionResponse): AttributeVersion[] {
-  if (history === undefined) {
-    const message =
-      "GetSession failed: this version of the authority does not support attribute history. Upgrade the authority";
-    throw new SessionAuthorityError({ reason: "not-implemented", applied: "no", message });
-  }
+  if (history === undefined) throw notReturned("attribute history");
   return history.entries.map(({ version, updatedAt, attributes }) => ({
     version: Number(version),
     updatedAtMs: fromTimestamp(updatedAt) ?? 0,
     attributes,
   }));
+}
+
+/** Decodes private attributes. An older authority omits the field, which does not mean "none". */
+export function fromPrivate(response: wire.GetSessionResponse): ReadonlyMap<string, string> {
+  if (response.privateAttributes === undefined) throw notReturned("private attributes");
+  return response.privateAttributes.entries;
+}
+
+function notReturned(feature: string): SessionAuthorityError {
+  const message = `GetSession failed: this version of the authority does not support ${feature}. Upgrade the authority`;
+  return new SessionAuthorityError({ reason: "not-implemented", applied: "no", message });
 }
 
 /** A `Map` that throws on any change after construction. */

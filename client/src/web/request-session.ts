@@ -6,7 +6,9 @@ import type {
   LifetimeOptions,
   RevocationOptions,
   RotateOptions,
+  SessionData,
   UpdateOptions,
+  WithMaps,
 } from "../mutating/mutation-options.js";
 import type { CreatedSession } from "../mutating/mutation-results.js";
 import type { Validation } from "../validating/validation.js";
@@ -26,7 +28,12 @@ export type StartOptions = Omit<CreateDetails, "requestId">;
 
 /** The options of `login`. `authenticatedAtMs` defaults to the current time. */
 export interface LoginOptions
-  extends AuthenticationFacts, LifetimeOptions, Pick<StartOptions, "policy" | "device"> {
+  extends
+    AuthenticationFacts,
+    LifetimeOptions,
+    SessionData,
+    Pick<StartOptions, "policy" | "device">,
+    Pick<RotateOptions, "removeAttributes"> {
   /** The user who has just authenticated, 1 to 256 bytes. */
   readonly subject: string;
 }
@@ -65,7 +72,7 @@ export interface RequestSession {
    * Returns the request's session, and creates an anonymous one if it has none. The adapter creates
    * a session only when a handler asks for one. Requires the `issuer` role.
    */
-  ensure(options?: StartOptions): Promise<Session>;
+  ensure(options?: WithMaps<StartOptions>): Promise<Session>;
   /**
    * Starts a session for an authenticated user and sets the cookie. If the request has an anonymous
    * session with the adapter's `clientId`, the new session inherits its attributes. If the request
@@ -88,7 +95,7 @@ export interface RequestSession {
    * `invalidateCaches` defaults to `true`, so that other processes see the change. Requires the
    * `issuer` role.
    */
-  update(options: UpdateOptions): Promise<Session>;
+  update(options: WithMaps<UpdateOptions>): Promise<Session>;
   /**
    * Uses the recovery cookie to continue a session that expired through inactivity. Call it on the
    * route given in `cookie.recoveryPath`. Requires the `issuer` role.

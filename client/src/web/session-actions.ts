@@ -7,8 +7,9 @@ import type {
   DeviceOptions,
   RevocationOptions,
   UpdateOptions,
+  WithMaps,
 } from "../mutating/mutation-options.js";
-import { ROTATE } from "../mutating/mutation-shapes.js";
+import { ROTATE, SESSION_DATA } from "../mutating/mutation-shapes.js";
 import { name } from "../options/kinds.js";
 import { readArgument, readOptions, type Shape } from "../options/read-options.js";
 import type { Requirements } from "../validating/validate-options.js";
@@ -34,6 +35,8 @@ const LOGIN: Shape<LoginOptions> = {
   idleTimeoutMs: ROTATE.idleTimeoutMs,
   absoluteTimeoutMs: ROTATE.absoluteTimeoutMs,
   notAfterMs: ROTATE.notAfterMs,
+  ...SESSION_DATA,
+  removeAttributes: ROTATE.removeAttributes,
 };
 
 /**
@@ -76,7 +79,7 @@ export class SessionActions<Native> implements RequestSession {
     return await this.#validateAgain(requirements);
   }
 
-  async ensure(options: StartOptions = {}): Promise<Session> {
+  async ensure(options: WithMaps<StartOptions> = {}): Promise<Session> {
     return await this.#change(async ({ validation }) => {
       if (validation.kind === "valid") return validation.session;
       // Do not create a session here, because its cookie would replace the one that a login has
@@ -91,7 +94,7 @@ export class SessionActions<Native> implements RequestSession {
 
   async login(options: LoginOptions): Promise<Issued> {
     // Validate the options first, so that an invalid login never revokes the current session.
-    const { subject, ...given } = readOptions(options, LOGIN);
+    const { subject, removeAttributes = [], ...given } = readOptions(options, LOGIN);
     readArgument(subject, "subject", name);
     return await this.#change(async ({ sessions, session, token = "", parts }) => {
       this.#expectNoResponse();
@@ -108,6 +111,7 @@ export class SessionActions<Native> implements RequestSession {
           ...details,
           trigger: "login",
           bindSubject: subject,
+          removeAttributes,
         });
         if (bound.kind === "rotated") return this.#adopt(bound);
       } else {
@@ -150,7 +154,7 @@ export class SessionActions<Native> implements RequestSession {
     });
   }
 
-  async update(options: UpdateOptions): Promise<Session> {
+  async update(options: WithMaps<UpdateOptions>): Promise<Session> {
     return await this.#change(async (state) => {
       this.#validSession();
       // The update names only the session id, so first check that a rotation has not invalidated
@@ -248,7 +252,7 @@ export class SessionActions<Native> implements RequestSession {
     return { id, ...presented, ...device };
   }
 
-  async #create(options: CreateOptions): Promise<Issued> {
+  async #create(options: WithMaps<CreateOptions>): Promise<Issued> {
     const { sessions, parts } = this.#state;
     const { clientId = "" } = parts.options;
     return this.#adopt(await sessions.create({ clientId, ...options }));
