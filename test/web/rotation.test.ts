@@ -76,7 +76,7 @@ describe("periodic rotation", () => {
 
     expect(await browser.post((c) => c.update({ set: { cart: "hat" } }))).toMatchObject({
       is: "200 ada",
-      cookies: [],
+      cookies: [expect.stringMatching(/^__Host-session-version=/)],
     });
     expect((await browser.get("user")).cookies).toHaveLength(1);
   });

@@ -101,7 +101,7 @@ interface Asked extends Partial<Omit<Sent, "route">> {
 }
 
 /** A whole response. `cookies` are the adapter's alone. */
-interface Answer extends Pick<Begun, "cookies" | "retryAfter" | "cacheControl"> {
+interface Answer extends Pick<Begun, "cookies" | "retryAfter" | "cacheControl" | "header"> {
   /** The status, and the subject or the code of the refusal: `200 ada`, `401 revoked`. */
   readonly is: string;
   readonly body: string;

@@ -95,6 +95,7 @@ export function coatcheck(
       const copy = metadata.clone();
       unanswered?.writeHeaders({
         has: (name) => copy.get(name).length > 0,
+        keys: () => Object.keys(copy.getMap()),
         set: copy.set.bind(copy),
         append: copy.add.bind(copy),
       });

@@ -74,6 +74,13 @@ export interface ValidateOptions extends Conditions {
    */
   readonly minRevision?: Revision;
   /**
+   * The session `version` that the user claims to have written. If the result has a lower version,
+   * the client asks the authority once more, and returns that result whatever its version. Unlike
+   * `minRevision`, the hint may come from an untrusted request: if the second call fails, the first
+   * result stands, and hints that prove false are rate-limited for each session. `peek` ignores it.
+   */
+  readonly versionHint?: number;
+  /**
    * If the authority is unreachable or overloaded, accepts a cached session that was last confirmed
    * up to this many milliseconds ago, at most 30,000. The result then has the kind `stale`, and the
    * session may have been revoked in the meantime. Stale results are counted and reported to the

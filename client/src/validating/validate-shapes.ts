@@ -44,6 +44,7 @@ export const VALIDATE: Shape<ValidateOptions> = {
   requirements: nested(REQUIREMENTS),
   touch: flag,
   minRevision: nested(REVISION),
+  versionHint: whole(0, Number.MAX_SAFE_INTEGER),
   maxStaleOnErrorMs: within(0, STALE_MAX_MS, "ms"),
   signal,
 };

@@ -38,6 +38,10 @@ export interface ValidationInput {
   readonly touch: boolean;
   readonly conditions: ResolvedConditions | undefined;
   readonly minRevision: Revision | undefined;
+  /** 0 if the call has no hint. */
+  readonly versionHint: number;
+  /** True for a reread, which no cache entry may answer. */
+  readonly skipsCache: boolean;
   readonly staleMaxMs: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -77,6 +81,8 @@ export function readCall(
     touch: options.touch ?? true,
     conditions: given === undefined ? undefined : conditionsOf(options),
     minRevision: options.minRevision,
+    versionHint: options.versionHint ?? 0,
+    skipsCache: false,
     staleMaxMs: options.maxStaleOnErrorMs ?? 0,
     signal: options.signal,
   };
@@ -101,6 +107,8 @@ export function askFollowed(
     touch: false,
     conditions: undefined,
     minRevision,
+    versionHint: 0,
+    skipsCache: false,
     staleMaxMs: 0,
     signal: undefined,
   };

@@ -18,6 +18,7 @@ import type { ValidateCall, Transport } from "../transport/transport.js";
 import { validationSender, type SendValidation } from "../transport/validation-sender.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { tooManyCalls, unlessAborted, unusableAnswers } from "./flight-outcome.js";
+import { Rereader } from "./rereader.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
 import {
   SingleFlight,
@@ -82,6 +83,7 @@ export class Validator {
   readonly #clock: Clock;
   readonly #flights = new SingleFlight();
   readonly #held: RetryAfterGate;
+  readonly #rereader: Rereader;
   readonly #send: SendValidation;
   readonly #tooManyCalls: SessionAuthorityError;
 
@@ -89,6 +91,13 @@ export class Validator {
     this.#parts = parts;
     this.#clock = parts.options.clock;
     this.#held = new RetryAfterGate(this.#clock);
+    this.#rereader = new Rereader({
+      clock: this.#clock,
+      flights: this.#flights,
+      boundMs: () => parts.watch.boundMs,
+      recall: (asked) => this.#fromMemory(asked, instantOf(this.#clock)),
+      answer: (asked) => this.#answer(asked),
+    });
     this.#send = validationSender(parts.transport, parts.options);
     this.#tooManyCalls = tooManyCalls(parts.options.inFlightMax);
   }
@@ -118,7 +127,7 @@ export class Validator {
     const asked = readCall(token, options, { scope, cache: this.#parts.cache });
     if (asked.kind !== "asked") return { validation: asked };
     if (asked.staleMaxMs > 0) this.#parts.watch.noteStaleAllowed();
-    return this.#answer(asked);
+    return asked.versionHint > 0 ? this.#rereader.answer({ ...asked }) : this.#answer(asked);
   }
 
   /** Checks that a followed session is still live and still has the same token family. */
@@ -147,7 +156,7 @@ export class Validator {
     const { cache, counters } = this.#parts;
     const hit = cache.hit(asked, now);
     if (hit.kind === "denied") return this.#deny(asked, hit);
-    if (hit.kind === "miss") return undefined;
+    if (hit.kind === "miss" || asked.skipsCache) return undefined;
     const { facts } = hit.entry;
     const elapsedMs = ageMs(hit.entry.sentAt, now);
     // Near the idle deadline a background touch could arrive too late, so ask the authority
@@ -312,7 +321,7 @@ export class Validator {
   #isHit(asked: ValidationInput): boolean {
     const now = instantOf(this.#clock);
     const hit = this.#parts.cache.hit(asked, now);
-    if (hit.kind !== "hit") return false;
+    if (hit.kind !== "hit" || asked.skipsCache) return false;
     return !asked.touch || !this.#isNearIdle(hit.entry.facts, ageMs(hit.entry.sentAt, now));
   }
 

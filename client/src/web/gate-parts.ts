@@ -25,6 +25,23 @@ export interface GateRequest<Native> {
   readonly onEnd: (listener: () => void) => void;
 }
 
+/**
+ * The headers of a response that has not been sent yet. The Fetch API's `Headers` implements this.
+ */
+export interface ResponseHeaders {
+  /** Returns whether the response already has the header. */
+  has(name: string): boolean;
+  /** Sets a header, replacing any existing value. */
+  set(name: string, value: string): unknown;
+  /** Adds a header value and keeps the existing ones. */
+  append(name: string, value: string): unknown;
+  /**
+   * Returns the names of the response's headers. Without this method, the gate overrides only the
+   * CDN caching headers that it knows by name.
+   */
+  keys?(): Iterable<string>;
+}
+
 /** The parts that all requests of a gate share. */
 export interface GateParts<Native> {
   readonly options: GateOptions<Native>;

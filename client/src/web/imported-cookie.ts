@@ -1,6 +1,7 @@
 import { stringifySetCookie } from "cookie";
 
 import { listOf, name } from "../options/kinds.js";
+import type { CookieOptions } from "./session-cookies.js";
 import { isSigned } from "./signatures.js";
 
 /** Describes the cookie of the session store that you are migrating from. */
@@ -19,7 +20,7 @@ export interface ImportedCookie {
   readonly keep?: boolean;
   /**
    * The `Domain` attribute of the old cookie, if it has one. The adapter needs it to clear the
-   * cookie.
+   * cookie, unless it equals `cookie.domain`.
    */
   readonly domain?: string;
 }
@@ -40,8 +41,23 @@ export function expressSessionCookie(secret: string | readonly string[]): Import
   };
 }
 
-/** Returns the `Set-Cookie` value that deletes the old store's cookie. */
-export function clearImported({ name, domain }: ImportedCookie): string {
-  const cleared = { name, value: "", path: "/", secure: true, maxAge: 0 };
-  return stringifySetCookie(domain === undefined ? cleared : { ...cleared, domain });
+/**
+ * Returns the `Set-Cookie` values that delete the old store's cookie. A request does not show a
+ * cookie's attributes, so there is a value for each scope that the old cookie may have.
+ */
+export function clearImported(imported: ImportedCookie, cookie: CookieOptions = {}): string[] {
+  const { secure = true, partitioned = false, sameSite } = cookie;
+  const cleared = { name: imported.name, value: "", path: "/", secure, maxAge: 0 };
+  const domains = new Set([imported.domain, imported.domain ?? cookie.domain]);
+  return [...domains].flatMap((domain) =>
+    [...new Set([false, partitioned])].map((isPartitioned) =>
+      stringifySetCookie({
+        ...cleared,
+        ...(domain !== undefined && { domain }),
+        // In another site's frame, browsers ignore a cookie without this attribute.
+        ...(sameSite === "none" && { sameSite }),
+        partitioned: isPartitioned,
+      }),
+    ),
+  );
 }

@@ -39,10 +39,15 @@ const ANSWERS: Readonly<Record<RefusalCode, readonly [401 | 403 | 503, string]>>
   unavailable: [503, "Your session cannot be checked right now. Please try again."],
 };
 
-interface RefusalDetails {
+/** The error codes of RFC 6750, section 3.1. */
+const BEARER_ERRORS = { 401: "invalid_token", 403: "insufficient_scope" } as const;
+
+export interface RefusalDetails {
   readonly ended?: SessionEnd | undefined;
   readonly retryAfterMs?: number | undefined;
   readonly cause?: unknown;
+  /** Whether the refused request presented a bearer token. */
+  readonly isBearer?: boolean;
 }
 
 /**
@@ -67,7 +72,8 @@ export class SessionRefusal extends Error {
   /** When and why the session ended, if that is the reason for the refusal. */
   readonly ended: SessionEnd | undefined;
 
-  constructor(code: RefusalCode, { ended, retryAfterMs = 0, cause }: RefusalDetails = {}) {
+  constructor(code: RefusalCode, details: RefusalDetails = {}) {
+    const { ended, retryAfterMs = 0, cause, isBearer = false } = details;
     const [status, sentence] = ANSWERS[code];
     const userMessage = ended?.reasonUser ?? "";
     super(userMessage === "" ? sentence : userMessage, cause === undefined ? undefined : { cause });
@@ -77,6 +83,8 @@ export class SessionRefusal extends Error {
     this.headers = {
       "cache-control": "no-store",
       ...(status === 401 && { "www-authenticate": "Bearer" }),
+      ...(isBearer &&
+        status !== 503 && { "www-authenticate": `Bearer error="${BEARER_ERRORS[status]}"` }),
       ...(status === 503 && {
         "retry-after": String(Math.max(1, Math.ceil(retryAfterMs / 1_000))),
       }),

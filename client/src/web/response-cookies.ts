@@ -12,7 +12,7 @@ import { type CookieKind, readCookie } from "./session-cookies.js";
 export class ResponseCookies<Native> {
   readonly #parts: GateParts<Native>;
   readonly #requestCookies: string | undefined;
-  readonly #pending = new Map<CookieKind | "imported", string>();
+  readonly #pending = new Map<CookieKind | "imported", string | string[]>();
   #condition: Follow | undefined;
 
   constructor(parts: GateParts<Native>, requestCookies: string | undefined) {
@@ -24,6 +24,8 @@ export class ResponseCookies<Native> {
   set({ token, recoveryToken, session }: Issued): void {
     const { cookies, options } = this.#parts;
     this.onlyWhile(undefined);
+    // No cache holds a new token yet.
+    this.#pending.delete("version");
     this.#pending.set("session", cookies.set(token, session));
     this.renewCsrfToken(session);
     if (recoveryToken === undefined) this.clearRecoveryToken();
@@ -42,6 +44,11 @@ export class ResponseCookies<Native> {
     this.#condition = valid;
   }
 
+  /** Records an update, so that the next request sees it at any instance of the application. */
+  setVersion(session: Session): void {
+    this.#pending.set("version", this.#parts.cookies.setVersion(session));
+  }
+
   /** Sets the CSRF cookie, unless the browser has one for this session. */
   renewCsrfToken(session: Session): void {
     const { cookies, csrfTokens } = this.#parts;
@@ -54,6 +61,7 @@ export class ResponseCookies<Native> {
   clear(): void {
     const { cookies, csrfTokens } = this.#parts;
     this.onlyWhile(undefined);
+    this.#pending.delete("version");
     this.#pending.set("session", cookies.clear());
     if (csrfTokens !== undefined) this.#pending.set("csrf", cookies.clear("csrf"));
     this.#clearImported();
@@ -69,13 +77,13 @@ export class ResponseCookies<Native> {
   take(): string[] {
     const ended = this.#condition?.signal.reason as Validation | undefined;
     this.onlyWhile(undefined);
-    return ended?.kind === "invalid" ? [] : [...this.#pending.values()];
+    return ended?.kind === "invalid" ? [] : [...this.#pending.values()].flat();
   }
 
   #clearImported(): void {
-    const { imported } = this.#parts.options;
+    const { imported, cookie } = this.#parts.options;
     if (imported === undefined || readCookie(this.#requestCookies, imported.name) === undefined)
       return;
-    this.#pending.set("imported", clearImported(imported));
+    this.#pending.set("imported", clearImported(imported, cookie));
   }
 }

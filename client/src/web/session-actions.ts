@@ -15,7 +15,6 @@ import { readArgument, readOptions, type Shape } from "../options/read-options.j
 import type { Requirements } from "../validating/validate-options.js";
 import type { Validation } from "../validating/validation.js";
 import { readRule, type Rule } from "./gate-options.js";
-import { SessionRefusal } from "./refusal.js";
 import type {
   Issued,
   LoginOptions,
@@ -75,7 +74,7 @@ export class SessionActions<Native> implements RequestSession {
   async require(rule?: Rule): Promise<Session> {
     const { allowAnonymous, audienceClientIds, ...requirements } = readRule(rule);
     const mismatch = mismatchOf(this.#validSession(), { allowAnonymous, audienceClientIds });
-    if (mismatch !== undefined) throw new SessionRefusal(mismatch);
+    if (mismatch !== undefined) throw this.#state.refusal(mismatch);
     return await this.#validateAgain(requirements);
   }
 
@@ -166,12 +165,13 @@ export class SessionActions<Native> implements RequestSession {
           ...options,
         });
         state.validation = answerOf(session);
+        state.cookies?.setVersion(session);
         return session;
       } catch (error) {
         const reason = error instanceof SessionAuthorityError ? error.reason : undefined;
         if (reason !== "session-not-live" && reason !== "session-not-found") throw error;
         // Keep the cookie, because a login in another tab may have ended the session.
-        throw new SessionRefusal("not-found", { cause: error });
+        throw state.refusal("not-found", { cause: error });
       }
     });
   }
@@ -226,9 +226,13 @@ export class SessionActions<Native> implements RequestSession {
     const { binding, token, validation } = state;
     const answer = await state.sessions.validate(token, { binding, requirements, touch: false });
     if (answer.kind !== "valid") throw state.refuse(answer);
+    // The cache may still hold an older version than the one that this request has reread.
+    const isOlder =
+      validation.kind === "valid" && answer.session.version < validation.session.version;
+    const latest = isOlder ? { ...answer, session: validation.session } : answer;
     // Do not overwrite the result of a change that the handler made in the meantime.
-    if (state.validation === validation) state.validation = answer;
-    return answer.session;
+    if (state.validation === validation) state.validation = latest;
+    return latest.session;
   }
 
   #forget(): void {

@@ -1,20 +1,39 @@
 import { parseCookie, type SetCookie, stringifySetCookie } from "cookie";
 
+import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
-import { Token, type TokenLike } from "../base/token.js";
-import { callback, matching, oneOf } from "../options/kinds.js";
+import { sessionIdOf, Token, type TokenLike } from "../base/token.js";
+import { callback, flag, type Kind, matching, oneOf } from "../options/kinds.js";
 import { readOptions, type Shape } from "../options/read-options.js";
 
 /**
- * The options of the session cookie. It always has `Secure`, `HttpOnly` and `Path=/`, and never a
- * `Domain`.
+ * The options of the session cookie and its companions. The session cookie always has `HttpOnly`
+ * and `Path=/`.
  */
 export interface CookieOptions {
   /**
-   * The cookie's name, which must start with `__Host-` and have at most 64 characters. Defaults to
-   * `"__Host-session"`.
+   * The cookie's name, of at most 64 characters. It must start with `__Host-`, and defaults to
+   * `"__Host-session"`. With `domain`, it must start with `__Secure-`, and defaults to
+   * `"__Secure-session"`. With `secure: false`, it must have neither prefix, and defaults to
+   * `"coatcheck-session"`.
    */
-  readonly name?: `__Host-${string}`;
+  readonly name?: string;
+  /**
+   * Shares the cookie with a domain and all its subdomains, such as `example.com` for `www` and
+   * `app`. Every one of those hosts then receives the token and can replace it. By default, only
+   * the host that set the cookie receives it.
+   */
+  readonly domain?: string;
+  /**
+   * Adds the `Partitioned` attribute, so that a page in another site's frame has a separate cookie
+   * for each embedding site. Use it with `sameSite: "none"`. Defaults to `false`.
+   */
+  readonly partitioned?: boolean;
+  /**
+   * Set this to `false` only for development and tests over plain HTTP. It removes the `Secure`
+   * attribute, and emits a process warning if `NODE_ENV` is `production`. Defaults to `true`.
+   */
+  readonly secure?: boolean;
   /**
    * The cookie's `SameSite` attribute. Use `"none"` for pages that other sites embed in a frame.
    * Defaults to `"lax"`.
@@ -32,12 +51,18 @@ export interface CookieOptions {
   readonly recoveryPath?: string;
 }
 
+/** The validator for a cookie's `Domain` attribute. Browsers ignore a leading dot. */
+export const cookieDomain: Kind<string> = matching(
+  /^(?=.{1,253}$)\.?(?!-)[\da-z-]{1,63}(?<!-)(?:\.(?!-)[\da-z-]{1,63}(?<!-))*$/,
+  "a lower-case domain name without a scheme or port, such as example.com",
+);
+
 /** The validators for `CookieOptions`. */
 export const COOKIE: Shape<CookieOptions> = {
-  name: matching(
-    /^__Host-[\w.-]{1,57}$/,
-    '"__Host-" followed by 1 to 57 letters, digits, underscores, dots or hyphens',
-  ),
+  name: matching(/^[\w.-]{1,64}$/, "1 to 64 letters, digits, underscores, dots or hyphens"),
+  domain: cookieDomain,
+  partitioned: flag,
+  secure: flag,
   sameSite: oneOf({ lax: true, strict: true, none: true }),
   persistent: callback(),
   recoveryPath: matching(
@@ -47,13 +72,19 @@ export const COOKIE: Shape<CookieOptions> = {
 };
 
 /**
- * The three cookies of a session: its token (`session`), a CSRF token that scripts can read
- * (`csrf`), and its recovery token (`recovery`).
+ * The cookies of a session: its token (`session`), a CSRF token that scripts can read (`csrf`), its
+ * recovery token (`recovery`), and the version that the user has just written (`version`).
  */
-export type CookieKind = "session" | "csrf" | "recovery";
+export type CookieKind = "session" | "csrf" | "recovery" | "version";
+
+/** The life of the version cookie, in seconds. It outlasts the longest staleness bound. */
+const VERSION_MAX_AGE = 60;
 
 /** The longest life that browsers give a cookie, in seconds (RFC 6265bis, 5.5). */
 const MAX_AGE_MAX = 400 * 86_400;
+
+/** Some applications create a `SessionCookies` for each request, so warn only once. */
+let hasWarned = false;
 
 const cookieValue = matching(
   /^[\w.-]{1,256}$/,
@@ -71,16 +102,21 @@ export class SessionCookies {
   /** Throws an `InvalidArgumentError` for an option that is unknown or would weaken the cookie. */
   constructor(given: CookieOptions = {}) {
     const options = readOptions(given, COOKIE);
-    const { name = "__Host-session", sameSite = "lax", recoveryPath = "/" } = options;
-    const session = { name, sameSite, path: "/", secure: true, httpOnly: true };
+    const { domain, partitioned = false, secure = true } = options;
+    const { sameSite = "lax", recoveryPath = "/" } = options;
+    if (!secure) checkInsecure(options);
+    const name = nameFor(options);
+    const scope = { path: "/", ...(domain !== undefined && { domain }), partitioned };
+    const session = { name, sameSite, ...scope, secure, httpOnly: true };
     this.#isPersistent = options.persistent ?? (() => true);
     this.#cookies = {
       session,
       csrf: { ...session, name: `${name}-csrf`, httpOnly: false },
+      version: { ...session, name: `${name}-version` },
       // The __Host- prefix requires Path=/, so this cookie uses __Secure-.
       recovery: {
         ...session,
-        name: `${name.replace("__Host-", "__Secure-")}-recovery`,
+        name: `${name.replace(/^__Host-/, "__Secure-")}-recovery`,
         path: recoveryPath,
         sameSite: "strict",
       },
@@ -112,10 +148,62 @@ export class SessionCookies {
     });
   }
 
+  /** Returns the `Set-Cookie` value that records the version of a session after an update. */
+  setVersion({ sessionId, version }: Session): string {
+    const value = `${sessionId}.${version}`;
+    return stringifySetCookie({ ...this.#cookies.version, value, maxAge: VERSION_MAX_AGE });
+  }
+
+  /**
+   * Returns the `versionHint` for validating a token, from a `Cookie` header. It is `undefined` if
+   * the version cookie is missing, malformed or for another session.
+   */
+  readVersion(header: string | null | undefined, token: string): number | undefined {
+    if (header?.includes(this.nameOf("version")) !== true) return undefined;
+    const [, sessionId, version] =
+      /^(.+)\.(\d{1,15})$/.exec(this.read(header, "version") ?? "") ?? [];
+    return sessionId !== undefined && sessionId === sessionIdOf(token)
+      ? Number(version)
+      : undefined;
+  }
+
   /** Returns the `Set-Cookie` value that deletes a cookie. */
   clear(kind: CookieKind = "session"): string {
     return stringifySetCookie({ ...this.#cookies[kind], value: "", maxAge: 0 });
   }
+}
+
+/** Returns the session cookie's name, which has the strongest prefix that its attributes allow. */
+function nameFor({ name, domain, secure = true }: CookieOptions): string {
+  if (!secure) {
+    if (name === undefined || !/^__(?:host|secure|http)-/i.test(name))
+      return name ?? "coatcheck-session";
+    throw new InvalidArgumentError(
+      "cookie.name",
+      "a name without a prefix such as __Host- or __Secure-, because cookie.secure is false",
+    );
+  }
+  const prefix = domain === undefined ? "__Host-" : "__Secure-";
+  if (name === undefined) return `${prefix}session`;
+  if (name.startsWith(prefix) && name !== prefix) return name;
+  const because = domain === undefined ? "" : ", because cookie.domain is set";
+  throw new InvalidArgumentError("cookie.name", `"${prefix}" followed by a name${because}`);
+}
+
+/** Refuses the attributes that browsers accept only with `Secure`, and warns in production. */
+function checkInsecure({ partitioned, sameSite }: CookieOptions): void {
+  if (partitioned === true || sameSite === "none") {
+    const other = partitioned === true ? "cookie.partitioned" : 'cookie.sameSite "none"';
+    throw argumentError(
+      "cookie.secure",
+      `Invalid cookie.secure: expected true, because browsers reject ${other} without Secure`,
+    );
+  }
+  if (process.env["NODE_ENV"] !== "production" || hasWarned) return;
+  hasWarned = true;
+  process.emitWarning(
+    "Coatcheck: cookie.secure is false although NODE_ENV is production, so browsers will send session tokens over plain HTTP",
+  );
 }
 
 /** Returns the first cookie of a name; undefined if it is missing or empty. */

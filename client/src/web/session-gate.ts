@@ -5,25 +5,16 @@ import type { SessionClient } from "../session-client.js";
 import { admit } from "./admit.js";
 import { CsrfTokens } from "./csrf.js";
 import { type GateOptions, readGateOptions, type Rule } from "./gate-options.js";
-import type { GateParts, GateRequest } from "./gate-parts.js";
+import type { GateParts, GateRequest, ResponseHeaders } from "./gate-parts.js";
 import { SessionRefusal } from "./refusal.js";
 import type { RequestSession } from "./request-session.js";
 import { RotationSchedule } from "./rotation-schedule.js";
 import { SessionActions } from "./session-actions.js";
 import { SessionCookies } from "./session-cookies.js";
+import { forbidStoring } from "./shared-caches.js";
 import { VisitState } from "./visit-state.js";
 
-/**
- * The headers of a response that has not been sent yet. The Fetch API's `Headers` implements this.
- */
-export interface ResponseHeaders {
-  /** Returns whether the response already has the header. */
-  has(name: string): boolean;
-  /** Sets a header, replacing any existing value. */
-  set(name: string, value: string): unknown;
-  /** Adds a header value and keeps the existing ones. */
-  append(name: string, value: string): unknown;
-}
+export type { ResponseHeaders };
 
 /** The result of checking one request with {@link SessionGate.open}. */
 export interface Visit {
@@ -81,9 +72,9 @@ export class SessionGate<Native> {
         const cookies = state.cookies?.take() ?? [];
         for (const cookie of cookies) headers.append("set-cookie", cookie);
         // Keep HTTP caches from serving a token to other users, or a private page after a logout.
-        if (cookies.length > 0 || (state.token !== undefined && !headers.has("cache-control"))) {
+        if (cookies.length > 0) forbidStoring(headers);
+        else if (state.token !== undefined && !headers.has("cache-control"))
           headers.set("cache-control", "no-store");
-        }
       },
     };
   }

@@ -6,7 +6,7 @@ import type { TenantSessions } from "../session-client.js";
 import type { PresentedBinding } from "../validating/validate-options.js";
 import type { Validation } from "../validating/validation.js";
 import type { GateParts, GateRequest } from "./gate-parts.js";
-import { SessionRefusal } from "./refusal.js";
+import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
 import type { Issued } from "./request-session.js";
 import { ResponseCookies } from "./response-cookies.js";
 import { readBearerToken, readCookie } from "./session-cookies.js";
@@ -94,7 +94,11 @@ export class VisitState<Native> {
   /** Validates the token with the request's binding. This counts as activity. */
   async validate(): Promise<void> {
     const calledAt = instantOf(this.parts.clock);
-    this.validation = await this.sessions.validate(this.token, { binding: this.binding });
+    const { token = "", binding } = this;
+    const versionHint =
+      this.cookies && this.parts.cookies.readVersion(this.request.header("cookie"), token);
+    const options = versionHint === undefined ? { binding } : { binding, versionHint };
+    this.validation = await this.sessions.validate(token, options);
     this.#reusable = { validation: this.validation, calledAt };
     // This runs after the pending promise callbacks, and before any timer or I/O callback.
     process.nextTick(() => (this.#reusable = undefined));
@@ -116,6 +120,17 @@ export class VisitState<Native> {
     return follow;
   }
 
+  /** Creates a refusal whose challenge says whether a bearer token was rejected. */
+  refusal(code: RefusalCode, details?: RefusalDetails): SessionRefusal {
+    // A bearer token of another format counts as rejected only if no cookie was used instead.
+    const isForeign =
+      code === "no-token" && /^bearer +\S/i.test(this.request.header("authorization") ?? "");
+    return new SessionRefusal(code, {
+      ...details,
+      isBearer: this.cookies === undefined || isForeign,
+    });
+  }
+
   /**
    * Creates the refusal for a result that is not valid, and clears the cookie if it is no longer
    * usable.
@@ -125,7 +140,7 @@ export class VisitState<Native> {
       return new SessionRefusal("unavailable", { ...answer, cause: answer.reason });
     }
     if (answer.kind !== "invalid") return new SessionRefusal("unavailable");
-    const refusal = new SessionRefusal(answer.outcome, answer);
+    const refusal = this.refusal(answer.outcome, answer);
     if (refusal.status !== 401) return refusal;
     this.validation = answer;
     // After a rotation the browser may hold the newer token already.

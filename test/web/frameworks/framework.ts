@@ -14,6 +14,17 @@ export const RULES = {
 /** The cookie that every handler sets in its framework's way, which replaces those before. */
 export const OWN_COOKIE = "theme=dark";
 
+/** The headers with which every handler allows a CDN to store its response. */
+export const CDN_HEADERS = {
+  "cdn-cache-control": "max-age=600",
+  "examplenet-cdn-cache-control": "max-age=600",
+  "surrogate-control": "max-age=600",
+  "x-accel-expires": "600",
+};
+
+/** The headers that every handler sets. */
+export const OWN_HEADERS = { ...CDN_HEADERS, "set-cookie": OWN_COOKIE };
+
 /** The application that each framework serves. */
 interface Application {
   readonly sessions: SessionClient;
@@ -35,6 +46,7 @@ export interface Begun {
   readonly cookies: readonly string[];
   readonly retryAfter: string | undefined;
   readonly cacheControl: string | undefined;
+  readonly header: (name: string) => string | undefined;
   readonly body: Promise<string>;
   readonly hangUp: () => void;
 }
@@ -63,6 +75,7 @@ export async function serve(server: Server): Promise<Served & { port: number }> 
         cookies: response.headers["set-cookie"] ?? [],
         retryAfter: response.headers["retry-after"],
         cacheControl: response.headers["cache-control"],
+        header: (name) => response.headers[name]?.toString(),
         body: response.toArray().then((parts) => parts.join(""), String),
         hangUp: () => response.destroy(),
       };

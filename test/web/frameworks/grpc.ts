@@ -13,7 +13,7 @@ import {
   type StatusObject,
 } from "@grpc/grpc-js";
 
-import { type Begun, type Framework, OWN_COOKIE, RULES, type Sent } from "./framework.js";
+import { type Begun, type Framework, OWN_HEADERS, RULES, type Sent } from "./framework.js";
 
 const HTTP_STATUS: Partial<Record<status, number>> = {
   [status.OK]: 200,
@@ -29,7 +29,7 @@ export const onGrpc: Framework = async ({ sessions, options, handle }) => {
   const unary: handleUnaryCall<string, string> = (call, done) => {
     handle(coatcheckOf(call), call.metadata.get("x-handler")[0]).then(
       (body) => {
-        call.sendMetadata(metadataOf({ "set-cookie": OWN_COOKIE }));
+        call.sendMetadata(metadataOf(OWN_HEADERS));
         done(null, body);
       },
       (error: unknown) => {
@@ -82,6 +82,7 @@ async function send(client: Client, { route, headers }: Sent): Promise<Begun> {
         cookies: metadata.get("set-cookie").map(String),
         retryAfter: pushbackMs === undefined ? undefined : String(Number(pushbackMs) / 1_000),
         cacheControl: metadata.get("cache-control")[0]?.toString(),
+        header: (name) => metadata.get(name)[0]?.toString(),
         body,
         hangUp: call.cancel.bind(call),
       });

@@ -16,7 +16,7 @@ import express5, { type RequestHandler } from "express";
 import { fastify, type RouteHandlerMethod } from "fastify";
 import { type Handler, Hono } from "hono";
 
-import { type Framework, OWN_COOKIE, RULES, serve, type Served } from "./framework.js";
+import { type Framework, OWN_HEADERS, RULES, serve, type Served } from "./framework.js";
 
 const EVENTS = { "content-type": "text/event-stream" };
 const RULE_OF_PATH: Record<string, Rule> = {
@@ -30,7 +30,7 @@ function onExpress(express: typeof express5): Framework {
     const auth = forExpress(sessions, options);
     const handler: RequestHandler = (request, response, next) => {
       handle(request.coatcheck, request.get("x-handler")).then(
-        (body) => response.set("set-cookie", OWN_COOKIE).send(body),
+        (body) => response.set(OWN_HEADERS).send(body),
         next,
       );
     };
@@ -49,7 +49,7 @@ const onFastify: Framework = async ({ sessions, options, handle }) => {
   const auth = forFastify(sessions, options);
   const handler: RouteHandlerMethod = async (request, reply) => {
     const body = await handle(request.coatcheck, request.headers["x-handler"]);
-    return await reply.header("set-cookie", OWN_COOKIE).send(body);
+    return await reply.headers(OWN_HEADERS).send(body);
   };
   const app = fastify();
   app.addContentTypeParser(
@@ -73,9 +73,7 @@ const onFastify: Framework = async ({ sessions, options, handle }) => {
 const onHono: Framework = async ({ sessions, options, handle }) => {
   const auth = forFetch(sessions, { binding: loopback, ...options });
   const handler: Handler<SessionEnv> = async (c) =>
-    c.text(await handle(c.var.coatcheck, c.req.header("x-handler")), 200, {
-      "set-cookie": OWN_COOKIE,
-    });
+    c.text(await handle(c.var.coatcheck, c.req.header("x-handler")), 200, OWN_HEADERS);
   const app = new Hono<SessionEnv>().use(auth).onError((_error, c) => c.text("failed", 500));
   app.all("/open", handler);
   for (const [route, rule] of Object.entries(RULES))
@@ -97,7 +95,7 @@ const onFetch: Framework = async ({ sessions, options, handle }) => {
       if (pathname === "/feed") return feedResponse(coatcheck);
       await request.text();
       const body = await handle(coatcheck, request.headers.get("x-handler"));
-      return new Response(body, { headers: { "set-cookie": OWN_COOKIE } });
+      return new Response(body, { headers: OWN_HEADERS });
     }),
   );
 };
@@ -113,7 +111,7 @@ export const onNode: Framework = async ({ sessions, options, handle }) => {
       return;
     }
     const body = await handle(coatcheck, request.headers["x-handler"]);
-    response.writeHead(200, { "set-cookie": OWN_COOKIE }).end(body);
+    response.writeHead(200, OWN_HEADERS).end(body);
   }
   return await serve(
     createServer((request, response) => {
