@@ -42,6 +42,7 @@ import {
   sessionIdIfNamed,
   SUBJECT_BYTES_MAX,
 } from "./owner-rules.js";
+import { providerLogin } from "./provider-rules.js";
 import { TENANTS_MAX } from "./revocation-rules.js";
 
 /** The maximum total size of a session's attribute keys and values, in UTF-8 bytes. */
@@ -98,6 +99,8 @@ export function timedRules(nowMs: () => number): TimedRules {
         ),
       ],
       lifetime: lifetime<CreateSessionRequest>(nowMs),
+      privateAttributes: attributes("private_attributes", (m) => m.privateAttributes ?? new Map()),
+      provider: providerLogin<CreateSessionRequest>("provider", (m) => m.provider),
     }),
     rotate: rulesOf<RotateSessionRequest>(
       {
@@ -115,11 +118,30 @@ export function timedRules(nowMs: () => number): TimedRules {
         policy: [identifier("policy", (m) => m.policy, NAME_BYTES)],
         lifetime: lifetime<RotateSessionRequest>(nowMs),
         device: device<RotateSessionRequest>(),
+        attributes: attributes("attributes", (m) => m.attributes ?? new Map()),
+        removeAttributes: [
+          itemCount("remove_attributes", (m) => m.removeAttributes ?? [], ATTRIBUTES_MAX),
+          attributeKeys("remove_attributes", (m) => m.removeAttributes ?? []),
+          plain(
+            "remove_attributes",
+            "a list of keys that do not also appear in the attributes field",
+            (m) => !(m.removeAttributes ?? []).some((key) => m.attributes?.has(key)),
+          ),
+        ],
+        privateAttributes: attributes(
+          "private_attributes",
+          (m) => m.privateAttributes ?? new Map(),
+        ),
+        provider: providerLogin<RotateSessionRequest>("provider", (m) => m.provider),
       },
       [
         onlyForNewSession("policy", (m) => m.policy === ""),
         onlyForNewSession("lifetime", (m) => m.lifetime === undefined),
         onlyForNewSession("device", (m) => m.device === undefined),
+        onlyForNewSession("attributes", (m) => (m.attributes?.size ?? 0) === 0),
+        onlyForNewSession("remove_attributes", (m) => (m.removeAttributes?.length ?? 0) === 0),
+        onlyForNewSession("private_attributes", (m) => (m.privateAttributes?.size ?? 0) === 0),
+        onlyForNewSession("provider", (m) => m.provider === undefined),
         periodicRaisesNothing("bind_subject", (m) => m.bindSubject === ""),
         periodicRaisesNothing("aal", (m) => m.aal === 0),
         periodicRaisesNothing("amr", (m) => m.amr.length === 0),

@@ -16,6 +16,9 @@ import type { RevocationCause } from "../../store/commands/revocation-cause.js";
 import type { ValidateReply } from "../../store/commands/validate-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
+import { refuseDeniedNames } from "../rules/attribute-names.js";
+import { invalidField } from "../rules/field-rules.js";
+import { ATTRIBUTES_BOUND, attributesFinding, attributesFit } from "../rules/session-rules.js";
 import { RpcError } from "../wire/status.js";
 import {
   countCreation,
@@ -27,6 +30,7 @@ import {
 import {
   allowsRecovery,
   deriveSuccessor,
+  encodeLoginData,
   raisedFacts,
   refuse,
   type RequestedRotation,
@@ -126,7 +130,7 @@ export async function bindSubject(
   return await logIn(environment, login);
 }
 
-/** Rejects a change to the subject, policy or lifetime of a session that already has a subject. */
+/** Rejects the parts of a login that only a new session can get, if the session has a subject. */
 function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
   const { bindSubject, policy, lifetime } = rotation.request;
   const metadata = { session_id: bound.sessionId };
@@ -143,6 +147,14 @@ function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
       "SUBJECT_ALREADY_BOUND",
       "Cannot change the policy or lifetime of a session that already has a subject; revoke " +
         "it and create a new session",
+      { metadata },
+    );
+  }
+  if (encodeLoginData(rotation.request).length > 0) {
+    throw new RpcError(
+      "SUBJECT_ALREADY_BOUND",
+      "Cannot set attributes or a provider while rotating a session that already has a subject; " +
+        "revoke it and create a new session",
       { metadata },
     );
   }
@@ -275,11 +287,30 @@ function successorOf(environment: SessionEnvironment, login: Login): NewSession 
     ...{ device, policy: policyNameAtLogin(environment, rotation.request, anonymous) },
   };
   const policy = termsOf(environment, { ...raised, lifetime });
+  const { attributes: set = new Map<string, string>(), removeAttributes = [] } = rotation.request;
+  refuseDeniedNames("attributes", set, environment.deniedAttributes);
+  const attributes = new Map([...anonymous.attributes, ...set]);
+  for (const key of removeAttributes) attributes.delete(key);
+  if (!attributesFit(attributes)) {
+    throw invalidField(
+      "attributes",
+      `small enough to keep the session ${ATTRIBUTES_BOUND}`,
+      `the session would have ${attributesFinding(attributes)}`,
+    );
+  }
   const sessionId = mintSessionId(partitionOfLogin(login));
   const nonce = randomBytes(16);
   const successor = deriveSuccessor(rotation, sessionId, nonce);
   return {
-    facts: { ...raised, sessionId, subject, replacesSessionId: anonymous.sessionId },
+    facts: {
+      ...raised,
+      sessionId,
+      subject,
+      attributes,
+      // The anonymous session's provider login, if any, is not this login.
+      provider: rotation.request.provider,
+      replacesSessionId: anonymous.sessionId,
+    },
     policy,
     nonce,
     tokenDigest: tokenDigest(successor.token),

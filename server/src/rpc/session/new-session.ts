@@ -131,7 +131,7 @@ export function partitionFor(request: CreateSessionRequest): number {
 }
 
 /** The request fields that control the creation but are not stored as session data. */
-type NoFact = "requestId" | "retrySecret" | "lifetime";
+type NoFact = "requestId" | "retrySecret" | "lifetime" | "privateAttributes";
 
 type Unmapped = Exclude<keyof CreateSessionRequest, keyof Facts | NoFact>;
 
@@ -155,6 +155,7 @@ export function factsOf(sessionId: string, request: CreateSessionRequest): Facts
     amr: request.amr,
     actor: request.actor,
     attributes: request.attributes,
+    provider: request.provider,
     replacesSessionId: "",
   };
 }

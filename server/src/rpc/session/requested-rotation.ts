@@ -1,6 +1,7 @@
 import { RotateSessionRequest, type RotateSessionResponse, type Session } from "@coatcheck/proto";
 
 import { toWireEnd, toWireOutcome, toWireRevision } from "../../codec/convert.js";
+import { sortedAttributes } from "../../codec/session-codec.js";
 import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import {
@@ -90,6 +91,7 @@ export function rotationRecord({
   trigger,
 }: RequestedRotation): RequestRecord | undefined {
   const at = request.authenticatedAt;
+  const data = encodeLoginData(request);
   return requestRecord({
     method: "RotateSession",
     scope: [presented.sessionId, presentedDigest, trigger],
@@ -100,7 +102,9 @@ export function rotationRecord({
       at === undefined ? "" : `${String(at.seconds)}.${at.nanos}`,
       ...request.amr,
       ...termsEffect(request),
+      ...(data.length === 0 ? [] : ["(data)", data]),
     ],
+    isSalted: data.length > 0,
   });
 }
 
@@ -115,6 +119,18 @@ function termsEffect({ policy, lifetime, device }: RotateSessionRequest): (strin
     ...{ policy, lifetime, device },
   }).finish();
   return terms.length === 0 ? [] : ["(terms)", Buffer.from(terms)];
+}
+
+/** Encodes a login's attribute changes and provider. The result is empty if all are unset. */
+export function encodeLoginData(request: RotateSessionRequest): Buffer {
+  const data: RotateSessionRequest = {
+    ...RotateSessionRequest.create(),
+    attributes: sortedAttributes(request.attributes ?? new Map()),
+    removeAttributes: request.removeAttributes?.toSorted() ?? [],
+    privateAttributes: sortedAttributes(request.privateAttributes ?? new Map()),
+    provider: request.provider,
+  };
+  return Buffer.from(RotateSessionRequest.encode(data).finish());
 }
 
 /** True if the policy allows recovery. False if the policy is no longer configured. */
