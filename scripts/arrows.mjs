@@ -129,6 +129,7 @@ export const ARROWS = {
       ...["validating", "mutating", "following", "reporting"],
     ],
     web: ["base", "options", "validating", "mutating", "following", "."],
-    adapters: ["base", "options", ".", "web"],
+    "express-session": ["base", "options", ".", "web"],
+    adapters: ["base", "options", ".", "web", "express-session"],
   },
 };

@@ -3,7 +3,6 @@ import type { Logger } from "../base/logger.js";
 import {
   callback,
   flag,
-  type Kind,
   listOf,
   matching,
   name,
@@ -12,7 +11,7 @@ import {
   within,
   withMethods,
 } from "../options/kinds.js";
-import { nested, readOptions, type Shape } from "../options/read-options.js";
+import { having, nested, readOptions, type Shape } from "../options/read-options.js";
 import type { PresentedBinding, Requirements } from "../validating/validate-options.js";
 import { REQUIREMENTS, VALIDATE } from "../validating/validate-shapes.js";
 import { csrfSecrets } from "./csrf.js";
@@ -160,16 +159,4 @@ export function readGateOptions<Native>(given: GateOptions<Native>): GateOptions
     logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
     clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
   });
-}
-
-/** Creates the validator for a nested object with required keys. */
-function having<Options>(
-  required: readonly (keyof Options & string)[],
-  shape: Shape<Options>,
-): Kind<Options> {
-  return (given, option) => {
-    const read = nested(shape)(given, option);
-    for (const key of required) shape[key](read[key], `${option}.${key}`);
-    return read;
-  };
 }

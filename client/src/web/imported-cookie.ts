@@ -2,7 +2,7 @@ import { stringifySetCookie } from "cookie";
 
 import { listOf, name } from "../options/kinds.js";
 import type { CookieOptions } from "./session-cookies.js";
-import { isSigned } from "./signatures.js";
+import { isSigned, type Secret } from "./signatures.js";
 
 /** Describes the cookie of the session store that you are migrating from. */
 export interface ImportedCookie {
@@ -31,14 +31,14 @@ export interface ImportedCookie {
  */
 export function expressSessionCookie(secret: string | readonly string[]): ImportedCookie {
   const secrets = listOf(name, 1, 16)([secret].flat(), "secret");
-  return {
-    name: "connect.sid",
-    idOf: (value) => {
-      const dot = value.lastIndexOf(".");
-      const id = value.slice(2, dot);
-      return value.startsWith("s:") && isSigned(id, value.slice(dot + 1), secrets) ? id : undefined;
-    },
-  };
+  return { name: "connect.sid", idOf: (value) => unsignedId(value, secrets) };
+}
+
+/** Returns the id in an express-session cookie, if one of the secrets has signed it. */
+export function unsignedId(value: string, secrets: readonly Secret[]): string | undefined {
+  const dot = value.lastIndexOf(".");
+  const id = value.slice(2, dot);
+  return value.startsWith("s:") && isSigned(id, value.slice(dot + 1), secrets) ? id : undefined;
 }
 
 /**

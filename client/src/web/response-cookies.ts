@@ -35,6 +35,11 @@ export class ResponseCookies<Native> {
     if (options.imported?.keep !== true) this.#clearImported();
   }
 
+  /** Sets the session cookie again with the same token. */
+  renew(token: string, session: Session): void {
+    this.#pending.set("session", this.#parts.cookies.set(token, session));
+  }
+
   /**
    * Withholds the cookies if their token ends before the response is sent. Otherwise a slow
    * response could overwrite the cookie that a login in another tab has set in the meantime.

@@ -22,7 +22,7 @@ import type {
   RequestSession,
   StartOptions,
 } from "./request-session.js";
-import { NO_TOKEN, orUnavailable, type VisitState } from "./visit-state.js";
+import { orUnavailable, type VisitState } from "./visit-state.js";
 
 const LOGIN: Shape<LoginOptions> = {
   subject: name,
@@ -61,6 +61,11 @@ export class SessionActions<Native> implements RequestSession {
       Object.keys(rule).every((key) => key === "allowAnonymous" || key === "audienceClientIds") &&
       mismatchOf(session, rule) === undefined
     );
+  }
+
+  /** Returns the state behind the actions, for an adapter that needs more than they offer. */
+  static stateOf<Native>(actions: SessionActions<Native>): VisitState<Native> {
+    return actions.#state;
   }
 
   get session(): Session | undefined {
@@ -123,7 +128,7 @@ export class SessionActions<Native> implements RequestSession {
       } catch (error) {
         // The old token is revoked but validates as `rotated`, which never clears a cookie, so
         // clear it here.
-        this.#forget();
+        this.#state.forget();
         throw error;
       }
     });
@@ -136,7 +141,7 @@ export class SessionActions<Native> implements RequestSession {
       if (token !== undefined && sessionIdOf(token) !== undefined)
         await sessions.revoke({ token }, why);
       if (importedId !== undefined) await sessions.revokeImported(importedId);
-      this.#forget();
+      this.#state.forget();
     });
   }
 
@@ -233,14 +238,6 @@ export class SessionActions<Native> implements RequestSession {
     // Do not overwrite the result of a change that the handler made in the meantime.
     if (state.validation === validation) state.validation = latest;
     return latest.session;
-  }
-
-  #forget(): void {
-    const state = this.#state;
-    state.token = undefined;
-    state.validation = NO_TOKEN;
-    state.cookies?.clear();
-    state.cookies?.clearRecoveryToken();
   }
 
   #expectNoResponse(): void {

@@ -73,8 +73,13 @@ export class VisitState<Native> {
 
   /** The session id in the old store's cookie, if the request has that cookie and no token. */
   get importedId(): string | undefined {
+    return this.token === undefined ? this.readOldCookie() : undefined;
+  }
+
+  /** Returns the session id in the old store's cookie, if the request has that cookie. */
+  readOldCookie(): string | undefined {
     const { imported } = this.parts.options;
-    if (imported === undefined || this.token !== undefined) return undefined;
+    if (imported === undefined) return undefined;
     const value = readCookie(this.request.header("cookie"), imported.name);
     return value === undefined ? undefined : imported.idOf(value);
   }
@@ -109,6 +114,22 @@ export class VisitState<Native> {
     this.token = issued.token.reveal();
     this.#reusable = undefined;
     this.cookies?.set(issued);
+  }
+
+  /** Sets the cookie again, unless its token is known to have been replaced or revoked. */
+  renewCookie(): void {
+    const { token, validation, sessions } = this;
+    if (token === undefined || validation.kind !== "valid" || validation.superseded) return;
+    const latest = sessions.peek(token, { touch: false }) ?? validation;
+    if (latest.kind === "valid" && !latest.superseded) this.cookies?.renew(token, validation.session);
+  }
+
+  /** Leaves the request without a session, and clears the cookies. */
+  forget(): void {
+    this.token = undefined;
+    this.validation = NO_TOKEN;
+    this.cookies?.clear();
+    this.cookies?.clearRecoveryToken();
   }
 
   /** Follows the token until the request ends. */

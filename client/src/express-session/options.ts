@@ -1,0 +1,204 @@
+import type { Request } from "express";
+
+import { argumentError, wrongValue } from "../base/invalid-argument.js";
+import { callback, flag, type Kind, name, oneOf, text, withMethods } from "../options/kinds.js";
+import { nested, readOptions, type Shape } from "../options/read-options.js";
+import type { GateOptions } from "../web/gate-options.js";
+import type { LoginOptions } from "../web/request-session.js";
+import type { CookieOptions } from "../web/session-cookies.js";
+import type { SessionValues } from "./session-data.js";
+
+/** The methods of an express-session store that are needed to move its sessions. */
+export interface OldStore {
+  /** Reads a session. */
+  get(id: string, done: (error: unknown, values?: SessionValues | null) => void): unknown;
+  /** Deletes a session. */
+  destroy(id: string, done: (error?: unknown) => void): unknown;
+  /** Extends a session's life. */
+  touch?(id: string, values: never, done: (error?: unknown) => void): unknown;
+}
+
+/** express-session's `cookie` option. */
+export interface SessionCookieOptions {
+  /** The cookie's lifetime and the session's idle timeout, in ms. */
+  readonly maxAge?: number | null | undefined;
+  /** When the cookie expires, if there is no `maxAge`. */
+  readonly expires?: Date | null | undefined;
+  /** Shares the cookie with a domain and all its subdomains. */
+  readonly domain?: string | undefined;
+  /** Defaults to `"lax"`. `true` means `"strict"`, and `"auto"` means `"none"` over HTTPS. */
+  readonly sameSite?: boolean | "lax" | "strict" | "none" | "auto" | undefined;
+  /**
+   * Defaults to `true`, unlike in express-session. Use `false` only for development and tests.
+   * `"auto"` follows the protocol of each request.
+   */
+  readonly secure?: boolean | "auto" | undefined;
+  /** Adds the `Partitioned` attribute. */
+  readonly partitioned?: boolean | undefined;
+  /** Ignored with a warning, unless it is `/`. */
+  readonly path?: string | undefined;
+  /** Ignored with a warning, unless it is `true`. */
+  readonly httpOnly?: boolean | undefined;
+  /** Ignored with a warning. */
+  readonly priority?: string | undefined;
+}
+
+/** The details of a login that the `login` option can add. */
+export type LoginDetails = Omit<LoginOptions, "subject" | "attributes" | "removeAttributes">;
+
+/** The gate's options that this adapter passes on. */
+type SharedOptions = Pick<
+  GateOptions<Request>,
+  "csrf" | "rotation" | "clientId" | "tenantId" | "binding" | "logger" | "clock"
+>;
+
+/**
+ * The options of express-session, and those that Coatcheck adds. Unlike in the other adapters,
+ * there is no CSRF protection unless you set `csrf`.
+ */
+export interface SessionOptions extends SharedOptions {
+  /**
+   * Returns the id of the logged-in user, as a string or an integer, or `undefined` for a visitor.
+   * It receives the session's data after a round trip through JSON. Defaults to Passport's user.
+   */
+  readonly subject?: (values: SessionValues) => unknown;
+  /** Returns further details for the session of a user who logs in, such as `provider`. */
+  readonly login?: (values: SessionValues, request: Request) => LoginDetails | undefined;
+  /** The policy of new sessions. Defaults to `"express-session"`. */
+  readonly policy?: string;
+  /** The store that you used with express-session. Each session moves at its next request. */
+  readonly store?: OldStore | undefined;
+  /** Verifies express-session's old cookies. Defaults to the secret of cookie-parser. */
+  readonly secret?: string | Buffer | readonly (string | Buffer)[] | undefined;
+  /** The name of express-session's old cookie. The new cookie's name is derived from it. */
+  readonly name?: string | undefined;
+  /** An older name for `name`. */
+  readonly key?: string | undefined;
+  /** The cookie's attributes. */
+  readonly cookie?: SessionCookieOptions | undefined;
+  /** Generates `req.sessionID`, which is not a credential. */
+  readonly genid?: ((request: Request) => string) | undefined;
+  /** Whether `secure: "auto"` trusts `X-Forwarded-Proto`. Defaults to Express's `trust proxy`. */
+  readonly proxy?: boolean | undefined;
+  /** Ignored with a warning if it is `true`. */
+  readonly resave?: boolean | undefined;
+  /** Renews the cookie with every response. */
+  readonly rolling?: boolean | undefined;
+  /** Whether a new session is saved even if the request did not change it. Defaults to `true`. */
+  readonly saveUninitialized?: boolean | undefined;
+  /** What deleting `req.session` does to the stored session. Defaults to `"keep"`. */
+  readonly unset?: "destroy" | "keep" | undefined;
+}
+
+/** express-session accepts any truthy value for its flags. */
+const truthy: Kind<boolean> = (given) => Boolean(given);
+
+/** Passes a value on to the gate, which validates it. */
+function unchecked<Value>(): Kind<Value> {
+  return (given) => given as Value;
+}
+
+const COOKIE: Shape<SessionCookieOptions> = {
+  maxAge: (given, option) => {
+    if (typeof given === "number" && Number.isFinite(given)) return given;
+    if (given === null || given === false) return null;
+    throw wrongValue(option, "a number of milliseconds, or null", given);
+  },
+  expires: (given, option) => {
+    if (given instanceof Date) return given;
+    if (given === null || given === false) return null;
+    throw wrongValue(option, "a Date, or null", given);
+  },
+  domain: (given, option) => text(given, option).toLowerCase(),
+  sameSite: (given, option) =>
+    typeof given === "boolean"
+      ? given
+      : oneOf({ lax: 1, strict: 1, none: 1, auto: 1 })(text(given, option).toLowerCase(), option),
+  secure: (given, option) => (given === "auto" ? given : flag(given, option)),
+  partitioned: flag,
+  path: text,
+  httpOnly: flag,
+  priority: text,
+};
+
+const OPTIONS: Shape<SessionOptions> = {
+  subject: callback(),
+  login: callback(),
+  policy: name,
+  store: withMethods<OldStore>("an express-session store", ["get", "destroy"]),
+  secret: (given, option) => {
+    const secrets: unknown[] = [given].flat();
+    if (secrets.length > 0 && secrets.every(isSecret)) return secrets;
+    throw wrongValue(option, "a string, a Buffer, or a non-empty array of them", given);
+  },
+  name,
+  key: name,
+  cookie: (given, option) => {
+    if (typeof given !== "function") return nested(COOKIE)(given, option);
+    throw argumentError(
+      option,
+      "Invalid cookie: a function is not supported. Pass an object, and set req.session.cookie.maxAge in a handler to vary the lifetime",
+    );
+  },
+  genid: callback(),
+  proxy: truthy,
+  resave: truthy,
+  rolling: truthy,
+  saveUninitialized: truthy,
+  unset: oneOf({ destroy: true, keep: true }),
+  csrf: unchecked(),
+  rotation: unchecked(),
+  clientId: unchecked(),
+  tenantId: unchecked(),
+  binding: unchecked(),
+  logger: unchecked(),
+  clock: unchecked(),
+};
+
+/** Validates the options, and emits a process warning for each one that has no effect. */
+export function readSessionOptions(given: SessionOptions): SessionOptions {
+  const options = readOptions(given, OPTIONS);
+  const { path = "/", httpOnly = true, priority, sameSite } = options.cookie ?? {};
+  const ignored = [
+    options.resave === true && "resave: true, because only changed keys are written",
+    path !== "/" && "cookie.path, because the session cookie always covers the whole site",
+    !httpOnly && "cookie.httpOnly: false, because scripts must not read the session token",
+    priority !== undefined && "cookie.priority, because the session cookie never has one",
+    sameSite === false && 'cookie.sameSite: false, and uses "lax". Set "none" for cross-site use',
+  ];
+  for (const explanation of ignored) {
+    if (explanation !== false) process.emitWarning(`Coatcheck ignores ${explanation}`);
+  }
+  return options;
+}
+
+/** Returns the gate's cookie options for requests with or without HTTPS. */
+export function gateCookie(options: SessionOptions, secure: boolean): CookieOptions {
+  const { domain = "", partitioned = false, sameSite = "lax" } = options.cookie ?? {};
+  const prefix = domain === "" ? "__Host-" : "__Secure-";
+  // Applications on one host have different names, and must not get the same cookie.
+  const own = (options.name ?? options.key)?.replace(/^__(?:host|secure)-/i, "");
+  const isAuto = options.cookie?.secure === "auto";
+  return {
+    ...(own !== undefined && { name: `${secure ? prefix : ""}coatcheck-${own}` }),
+    ...(domain !== "" && { domain }),
+    secure,
+    partitioned: partitioned && (secure || !isAuto),
+    sameSite: toSameSite(sameSite, secure),
+    // The adapter adds the lifetime of `req.session.cookie` instead.
+    persistent: () => false,
+  };
+}
+
+function toSameSite(
+  given: NonNullable<SessionCookieOptions["sameSite"]>,
+  secure: boolean,
+): NonNullable<CookieOptions["sameSite"]> {
+  if (given === "auto") return secure ? "none" : "lax";
+  if (typeof given === "boolean") return given ? "strict" : "lax";
+  return given;
+}
+
+function isSecret(given: unknown): given is string | Buffer {
+  return (typeof given === "string" || Buffer.isBuffer(given)) && given.length > 0;
+}

@@ -1,0 +1,141 @@
+import { describeValue } from "../base/invalid-argument.js";
+
+/*
+ * Converts between `req.session` and attributes. Each top-level key is one attribute, so requests
+ * that change different keys do not overwrite each other.
+ */
+
+/** The application's data in `req.session`. */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- the application's callbacks know its shape
+export type SessionValues = Record<string, any>;
+
+/** The adapter's own record of a session, in the attribute `cookie`. */
+interface Settings {
+  /** The cookie's `originalMaxAge`. */
+  readonly maxAge: number | null;
+  /** The idle timeout that the session was created with, in ms. */
+  readonly idleMs: number;
+  /** Whether the session has a copy in the old store. */
+  readonly moved?: true;
+}
+
+/** The state of `req.session` at one moment. */
+export interface Draft {
+  readonly id: string;
+  /** The cookie's lifetime in ms. It is 0 if it has expired, and null if it ends with the browser. */
+  readonly maxAge: number | null;
+  /** The encoded data of the application. */
+  readonly values: ReadonlyMap<string, string>;
+}
+
+/** The shipped policy for applications that come from express-session. */
+export const POLICY = "express-session";
+
+/** The idle timeout of a session whose cookie ends with the browser, as in connect-redis. */
+const DAY_MS = 86_400_000;
+
+/** Returns the idle timeout for a cookie lifetime, within the range that the authority accepts. */
+export function idleTimeoutOf(maxAge: number | null): number {
+  return Math.min(Math.max(maxAge ?? DAY_MS, 1_000), 400 * DAY_MS);
+}
+
+/** Takes a snapshot of `req.session`, or of a record in express-session's store. */
+export function toDraft(session: { readonly cookie?: unknown }, id: string): Draft {
+  const { originalMaxAge: ms } = Object(session.cookie) as { originalMaxAge?: unknown };
+  // Round up to seconds, so that setting `expires` in every request does not count as a change.
+  const maxAge = typeof ms === "number" ? Math.max(Math.ceil(ms / 1_000), 0) * 1_000 : null;
+  return { id, maxAge, values: encodeValues(session) };
+}
+
+/** True if saving `draft` after `other` would change nothing. */
+export function isSameDraft(draft: Draft, other: Draft | undefined): boolean {
+  if (other?.id !== draft.id || other.maxAge !== draft.maxAge) return false;
+  const { set, remove } = difference(other.values, draft.values);
+  return set.size + remove.length === 0;
+}
+
+/** Returns the attributes of a new session. */
+export function toAttributes(draft: Draft, origin?: Pick<Settings, "moved">): Map<string, string> {
+  const { id, maxAge, values } = draft;
+  const settings: Settings = { maxAge, idleMs: idleTimeoutOf(maxAge), ...origin };
+  return new Map([...values, ["id", id], ["cookie", JSON.stringify(settings)]]);
+}
+
+/**
+ * Encodes values as JSON. A string that is not itself JSON is stored as it is, so that other
+ * services can read and write it. The keys `id` and `cookie` are reserved, as in express-session.
+ */
+export function encodeValues(values: object): Map<string, string> {
+  const attributes = new Map<string, string>();
+  for (const [key, value] of Object.entries(values) as [string, unknown][]) {
+    if (key === "id" || key === "cookie") continue;
+    const isPlain = typeof value === "string" && decode(value) === value && !/\p{Cs}/u.test(value);
+    const text = (isPlain ? value : JSON.stringify(value)) as string | undefined;
+    if (text !== undefined) attributes.set(key, text);
+  }
+  return attributes;
+}
+
+/** Decodes attributes into new objects, which the request may change. */
+export function decodeValues(attributes: ReadonlyMap<string, string>): SessionValues {
+  const entries = [...attributes].filter(([key]) => key !== "id" && key !== "cookie");
+  return Object.fromEntries(entries.map(([key, text]) => [key, decode(text)]));
+}
+
+/** Returns the adapter's record, or undefined for a session that it did not create. */
+export function decodeSettings(attributes?: ReadonlyMap<string, string>): Settings | undefined {
+  const { maxAge, idleMs, moved } = Object(decode(attributes?.get("cookie") ?? "null")) as SessionValues;
+  if (typeof idleMs !== "number") return undefined;
+  return {
+    maxAge: typeof maxAge === "number" ? maxAge : null,
+    idleMs,
+    ...(moved === true && { moved }),
+  };
+}
+
+/** Returns the update that turns one set of attributes into another. */
+export function difference(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+): { readonly set: Map<string, string>; readonly remove: string[] } {
+  return {
+    set: new Map([...after].filter(([key, text]) => before.get(key) !== text)),
+    remove: [...before.keys()].filter((key) => !after.has(key)),
+  };
+}
+
+/** Returns the user that Passport has stored: the value itself, or its `id`, `_id` or `sub`. */
+function passportUser({ passport }: SessionValues): unknown {
+  const { user } = Object(passport) as { user?: unknown };
+  if (typeof user !== "object" || user === null) return user;
+  const { id, _id, sub } = user as Record<string, unknown>;
+  return id ?? _id ?? sub ?? user;
+}
+
+/** Returns the subject that encoded values belong to. It is empty if there is no user. */
+export function subjectOf(
+  values: ReadonlyMap<string, string>,
+  { subject = passportUser }: { readonly subject?: (values: SessionValues) => unknown },
+): string {
+  const user = subject(decodeValues(values));
+  if (user === undefined || user === null || user === false) return "";
+  if (typeof user === "string" || typeof user === "bigint" || Number.isSafeInteger(user)) {
+    return (user as string | number | bigint).toString();
+  }
+  throw new TypeError(
+    `Cannot determine the session's user: expected a string or an integer, but found ${describeValue(user)}. ` +
+      "Pass a `subject` function that returns the user's id",
+  );
+}
+
+function decode(text: string): unknown {
+  // Most plain strings cannot be JSON, and an exception is expensive.
+  if (!/^\s*(?:["[{\d-]|true|false|null)/.test(text)) return text;
+  try {
+    const value: unknown = JSON.parse(text);
+    // Another service's long id or "1.10" would not survive as a number.
+    return typeof value === "number" && String(value) !== text ? text : value;
+  } catch {
+    return text;
+  }
+}

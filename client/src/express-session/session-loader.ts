@@ -1,0 +1,93 @@
+import type { ServerResponse } from "node:http";
+
+import type { Request } from "express";
+
+import type { SessionClient } from "../session-client.js";
+import type { GateOptions } from "../web/gate-options.js";
+import type { GateRequest } from "../web/gate-parts.js";
+import { unsignedId } from "../web/imported-cookie.js";
+import { describeRequest } from "../web/node-http.js";
+import { SessionActions } from "../web/session-actions.js";
+import { SessionGate, type Visit } from "../web/session-gate.js";
+import type { VisitState } from "../web/visit-state.js";
+import { moveSession } from "./old-store.js";
+import { gateCookie, type SessionOptions } from "./options.js";
+
+/** A request that the gate has let through. */
+interface Loaded {
+  readonly visit: Visit;
+  readonly state: VisitState<Request>;
+}
+
+/** Finds the session of a request, in Coatcheck or in express-session's old store. */
+export class SessionLoader {
+  readonly #options: SessionOptions;
+  readonly #gate: SessionGate<Request>;
+  /** The gate for requests without HTTPS, if `cookie.secure` is `"auto"`. */
+  readonly #plainGate: SessionGate<Request> | undefined;
+  /** The secret of cookie-parser, which only requests reveal. */
+  #parserSecret: string | undefined;
+
+  constructor(sessions: SessionClient, options: SessionOptions) {
+    const { secure = true } = options.cookie ?? {};
+    this.#options = options;
+    this.#gate = new SessionGate(sessions, this.#gateOptions(secure !== false));
+    this.#plainGate =
+      secure === "auto" ? new SessionGate(sessions, this.#gateOptions(false)) : undefined;
+  }
+
+  /** Rejects with a `SessionRefusal` if the request must stop, or with the old store's error. */
+  async load(request: Request, response: ServerResponse): Promise<Loaded> {
+    const { store } = this.#options;
+    this.#parserSecret = (request as { secret?: string }).secret;
+    const described = describeRequest(request, response);
+    const gateRequest = {
+      ...described,
+      native: request,
+      ipAddress: request.ip ?? described.ipAddress,
+      form: (): unknown => request.body,
+    };
+    const loaded = await this.#open(gateRequest);
+    if (store === undefined || !(await moveSession(loaded.state, store, this.#options))) {
+      return loaded;
+    }
+    // Hide the token, so that the gate exchanges the old cookie.
+    const hidden = `${loaded.state.parts.cookies.nameOf()}=`;
+    const cookie = (described.header("cookie") ?? "")
+      .split(";")
+      .filter((pair) => !pair.trimStart().startsWith(hidden))
+      .join(";");
+    return await this.#open({
+      ...gateRequest,
+      header: (name) => (name === "cookie" ? cookie : described.header(name)),
+    });
+  }
+
+  async #open(request: GateRequest<Request>): Promise<Loaded> {
+    const gate = this.#plainGate && !this.#isHttps(request) ? this.#plainGate : this.#gate;
+    const visit = await gate.open(request);
+    if (visit.refusal !== undefined) throw visit.refusal;
+    return { visit, state: SessionActions.stateOf(visit.coatcheck as SessionActions<Request>) };
+  }
+
+  #isHttps({ native, header }: GateRequest<Request>): boolean {
+    const { proxy } = this.#options;
+    if (Reflect.get(native.socket, "encrypted") === true) return true;
+    if (proxy === undefined) return native.secure;
+    return proxy && /^\s*https\s*(?:,|$)/i.test(header("x-forwarded-proto") ?? "");
+  }
+
+  #gateOptions(secure: boolean): GateOptions<Request> {
+    const options = this.#options;
+    const { rotation, clientId, tenantId, binding, logger, clock, store, secret } = options;
+    const { csrf = { exempt: () => true } } = options;
+    const imported = {
+      name: options.name ?? options.key ?? "connect.sid",
+      idOf: (value: string) => unsignedId(value, [secret ?? this.#parserSecret ?? []].flat()),
+      keep: store !== undefined,
+    };
+    const shared = { csrf, rotation, clientId, tenantId, binding, logger, clock };
+    // The gate accepts an explicit `undefined` for each of the shared options.
+    return { ...shared, imported, cookie: gateCookie(options, secure) } as GateOptions<Request>;
+  }
+}

@@ -1,0 +1,66 @@
+import type { CookieLifetime } from "./cookie-lifetime.js";
+import type { SessionValues } from "./session-data.js";
+
+/** The callback of a session's method. */
+export type Done = (error?: unknown) => void;
+
+/** The operations behind a session's methods. */
+interface Operations {
+  save(session: SessionObject, done?: Done): void;
+  reload(done?: Done): void;
+  regenerate(done?: Done): void;
+  destroy(done?: Done): void;
+}
+
+/** `req.session`. Only `cookie` and the application's data are enumerable. */
+export class SessionObject {
+  cookie: CookieLifetime;
+  readonly #id: string;
+  readonly #operations: Operations;
+
+  constructor(
+    operations: Operations,
+    { id, cookie }: Pick<SessionObject, "id" | "cookie">,
+    values: SessionValues = {},
+  ) {
+    this.#id = id;
+    this.#operations = operations;
+    this.cookie = cookie;
+    for (const [key, value] of Object.entries(values)) {
+      if (!(key in this)) Reflect.set(this, key, value);
+    }
+  }
+
+  get id(): string {
+    return this.#id;
+  }
+
+  save(done?: Done): this {
+    this.#operations.save(this, done);
+    return this;
+  }
+
+  reload(done?: Done): this {
+    this.#operations.reload(done);
+    return this;
+  }
+
+  regenerate(done?: Done): this {
+    this.#operations.regenerate(done);
+    return this;
+  }
+
+  destroy(done?: Done): this {
+    this.#operations.destroy(done);
+    return this;
+  }
+
+  touch(): this {
+    return this.resetMaxAge();
+  }
+
+  resetMaxAge(): this {
+    this.cookie.maxAge = this.cookie.originalMaxAge;
+    return this;
+  }
+}
