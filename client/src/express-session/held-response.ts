@@ -1,4 +1,4 @@
-import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
+import type { ServerResponse } from "node:http";
 
 type Output = "writeHead" | "write" | "end";
 type Method = (this: ServerResponse, ...given: unknown[]) => unknown;
@@ -44,7 +44,9 @@ export class HeldResponse {
 
   #call(output: Output, given: unknown[]): unknown {
     const heldResult = output === "write" ? false : this.#response;
-    if (this.#phase === "failed") return heldResult;
+    // Like express-session, ignore output after the end. Node would emit an error that nobody handles.
+    const isLate = this.#phase === "ended" && output !== "writeHead";
+    if (this.#phase === "failed" || isLate) return heldResult;
     if (this.#queue !== undefined) {
       // Middleware such as `compression` calls `writeHead` for as long as no header has been sent.
       if (output !== "writeHead") this.#queue.push([output, given]);
@@ -97,21 +99,23 @@ export class HeldResponse {
   }
 }
 
-/**
- * Makes the status and headers behave as if they had been sent. Returns a function that ends this
- * and undoes any change to them.
- */
+/** Makes the status and headers behave as if they had been sent. Returns a function that ends this. */
 function freezeHead(response: ServerResponse): () => void {
   const { statusCode, statusMessage } = response;
-  const headers: OutgoingHttpHeaders = response.getHeaders();
-  Object.defineProperty(response, "headersSent", { value: true, configurable: true });
+  const own = Object.getOwnPropertyDescriptor(response, "setHeader");
+  Object.defineProperties(response, {
+    headersSent: { value: true, configurable: true },
+    setHeader: { value: refuseHeader, configurable: true },
+  });
   return () => {
     Reflect.deleteProperty(response, "headersSent");
+    if (own === undefined) Reflect.deleteProperty(response, "setHeader");
+    else Object.defineProperty(response, "setHeader", own);
     Object.assign(response, { statusCode, statusMessage });
-    for (const name of new Set([...response.getHeaderNames(), ...Object.keys(headers)])) {
-      const value = headers[name];
-      if (value === undefined) response.removeHeader(name);
-      else if (value !== response.getHeader(name)) response.setHeader(name, value);
-    }
   };
+}
+
+function refuseHeader(): never {
+  const error = new Error("Cannot set headers after they are sent to the client");
+  throw Object.assign(error, { code: "ERR_HTTP_HEADERS_SENT" });
 }

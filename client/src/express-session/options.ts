@@ -54,7 +54,8 @@ type SharedOptions = Pick<
 
 /**
  * The options of express-session, and those that Coatcheck adds. Unlike in the other adapters,
- * there is no CSRF protection unless you set `csrf`.
+ * there is no CSRF protection unless you set `csrf`, and only sessions with the adapter's
+ * `clientId` are accepted.
  */
 export interface SessionOptions extends SharedOptions {
   /**
@@ -105,9 +106,9 @@ const COOKIE: Shape<SessionCookieOptions> = {
     throw wrongValue(option, "a number of milliseconds, or null", given);
   },
   expires: (given, option) => {
-    if (given instanceof Date) return given;
+    if (given instanceof Date && !Number.isNaN(given.getTime())) return given;
     if (given === null || given === false) return null;
-    throw wrongValue(option, "a Date, or null", given);
+    throw wrongValue(option, "a valid Date, or null", given);
   },
   domain: (given, option) => text(given, option).toLowerCase(),
   sameSite: (given, option) =>
@@ -161,7 +162,7 @@ export function readSessionOptions(given: SessionOptions): SessionOptions {
   const { path = "/", httpOnly = true, priority, sameSite } = options.cookie ?? {};
   const ignored = [
     options.resave === true && "resave: true, because only changed keys are written",
-    path !== "/" && "cookie.path, because the session cookie always covers the whole site",
+    path !== "/" && "cookie.path, because the session cookie always covers the whole site. Give each application on a host its own name and clientId",
     !httpOnly && "cookie.httpOnly: false, because scripts must not read the session token",
     priority !== undefined && "cookie.priority, because the session cookie never has one",
     sameSite === false && 'cookie.sameSite: false, and uses "lax". Set "none" for cross-site use',

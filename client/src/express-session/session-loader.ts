@@ -9,7 +9,7 @@ import { unsignedId } from "../web/imported-cookie.js";
 import { describeRequest } from "../web/node-http.js";
 import { SessionActions } from "../web/session-actions.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
-import type { VisitState } from "../web/visit-state.js";
+import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
 import { moveSession } from "./old-store.js";
 import { gateCookie, type SessionOptions } from "./options.js";
 
@@ -27,6 +27,7 @@ export class SessionLoader {
   readonly #plainGate: SessionGate<Request> | undefined;
   /** The secret of cookie-parser, which only requests reveal. */
   #parserSecret: string | undefined;
+  #isProtocolChecked = false;
 
   constructor(sessions: SessionClient, options: SessionOptions) {
     const { secure = true } = options.cookie ?? {};
@@ -47,6 +48,7 @@ export class SessionLoader {
       ipAddress: request.ip ?? described.ipAddress,
       form: (): unknown => request.body,
     };
+    this.#warnIfPlain(gateRequest);
     const loaded = await this.#open(gateRequest);
     if (store === undefined || !(await moveSession(loaded.state, store, this.#options))) {
       return loaded;
@@ -67,7 +69,26 @@ export class SessionLoader {
     const gate = this.#plainGate && !this.#isHttps(request) ? this.#plainGate : this.#gate;
     const visit = await gate.open(request);
     if (visit.refusal !== undefined) throw visit.refusal;
-    return { visit, state: SessionActions.stateOf(visit.coatcheck as SessionActions<Request>) };
+    const state = SessionActions.stateOf(visit.coatcheck as SessionActions<Request>);
+    const { clientId = "" } = this.#options;
+    // Separate secrets kept applications apart. One's user ids may mean other users in another.
+    if (state.session !== undefined && state.session.clientId !== clientId) {
+      state.token = undefined;
+      state.validation = NO_TOKEN;
+    }
+    return { visit, state };
+  }
+
+  /** Explains once why a test or a development server does not stay logged in. */
+  #warnIfPlain(request: GateRequest<Request>): void {
+    if (this.#isProtocolChecked) return;
+    this.#isProtocolChecked = true;
+    const isDeliberate = this.#options.cookie?.secure !== undefined;
+    const isProxied = request.header("x-forwarded-proto") !== undefined;
+    if (isDeliberate || isProxied || this.#isHttps(request)) return;
+    process.emitWarning(
+      "Coatcheck: the session cookie is Secure, but this request used plain HTTP. Set cookie.secure to false for development and tests, or to true to remove this warning",
+    );
   }
 
   #isHttps({ native, header }: GateRequest<Request>): boolean {
