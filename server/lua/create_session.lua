@@ -15,6 +15,7 @@
 --          imported (absent: no): ticket, keep, unused (ms);
 --          progress (of the step before, absent in the first)
 -- ARGV[4]  facts
+-- ARGV[5]  the private attributes; absent if there are none
 --
 -- Returns {status, …}
 --   "CREATED"     id, nonce, token, ids evicted (with spaces between), revision, the
@@ -115,6 +116,10 @@ local function write_session(created, absolute, issued)
   if command.auth then
     sent[#sent + 1] = 'auth'
     sent[#sent + 1] = text(command.auth)
+  end
+  if ARGV[5] then
+    sent[#sent + 1] = 'private'
+    sent[#sent + 1] = ARGV[5]
   end
   audit({
     id = command.event, tenant = command.tenant_id, subject = command.subject_id,

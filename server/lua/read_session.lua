@@ -3,11 +3,11 @@
 --
 -- KEYS[1]  head
 -- KEYS[2]  session
--- ARGV[1]  JSON: precondition (absent: none), history (true: with it)
+-- ARGV[1]  JSON: precondition (absent: none), history and private (true: with it)
 --
 -- Returns the record packed as lib/session.lua says, or nil where there is none or it
--- does not meet the precondition. With `history` a list: the record, and its history as
--- update_session.lua packs it.
+-- does not meet the precondition. With `history` or `private` a list: the record, its history as
+-- update_session.lua packs it, and its private attributes. A part that was not requested is empty.
 
 -- @include lib/base.lua
 -- @include lib/liveness.lua
@@ -22,4 +22,11 @@ if not s or is_foreign(s, command.precondition) then
   return false
 end
 local record = pack_record(s, judge(s))
-return command.history and { record, redis.call('HGET', s.key, 'history') or '' } or record
+if not (command.history or command.private) then
+  return record
+end
+return {
+  record,
+  command.history and redis.call('HGET', s.key, 'history') or '',
+  command.private and redis.call('HGET', s.key, 'private') or '',
+}

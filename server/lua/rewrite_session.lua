@@ -7,6 +7,7 @@
 -- ARGV[1]  the version that they were read at
 -- ARGV[2]  the facts
 -- ARGV[3]  the history, as update_session.lua packs it
+-- ARGV[4]  the private attributes; absent to leave them
 --
 -- Returns {status}
 --   "REWRITTEN"
@@ -31,5 +32,8 @@ if ARGV[3] == '' then
   redis.call('HDEL', s.key, 'history')
 else
   redis.call('HSET', s.key, 'history', ARGV[3])
+end
+if ARGV[4] then
+  redis.call('HSET', s.key, 'private', ARGV[4])
 end
 return { 'REWRITTEN' }

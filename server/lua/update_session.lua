@@ -7,6 +7,7 @@
 -- ARGV[3]  JSON: partition, request, arguments, event; precondition (absent: none),
 --          version (expected), invalidate, history (the earlier versions to keep)
 -- ARGV[4]  the new facts; absent where nothing changes
+-- ARGV[5]  the new private attributes; empty to delete them, absent to leave them
 --
 -- Returns {status, …}
 --   "UPDATED"    revision, the packed record
@@ -83,6 +84,11 @@ audit_session(s, { id = command.event, rev = revision })
 keep_history(s, command.history)
 s.facts, s.version, s.updated = ARGV[4], s.version + 1, now
 redis.call('HSET', s.key, 'facts', s.facts, 'version', version_text(s.version, s.facts), 'updated', text(now))
+if ARGV[5] == '' then
+  redis.call('HDEL', s.key, 'private')
+elseif ARGV[5] then
+  redis.call('HSET', s.key, 'private', ARGV[5])
+end
 redis.call('HSET', head_key, 'now', text(now))
 remember('update', { revision })
 return { 'UPDATED', revision, pack_record(s, nil) }

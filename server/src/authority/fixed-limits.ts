@@ -4,7 +4,7 @@
  * docs/reference/limits.md lists those that a user can encounter.
  */
 
-/** The maximum response size. It fits a page of 500 sessions of 8 KiB each, which is below 5 MB. */
+/** The maximum response size. It fits a batch of 256 of the largest sessions. */
 export const SEND_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The maximum age of a connection, ± 10 %. Reconnecting rebalances the load after a scale-out. */

@@ -1,5 +1,15 @@
-/** The roles of callers. `rpc/admission/methods.ts` lists the roles that each method needs. */
-export const ROLES = ["issuer", "validator", "revoker", "auditor", "admin"] as const;
+/**
+ * The roles of callers. `rpc/admission/methods.ts` lists the roles that each method needs.
+ * `private-reader` grants no method, but lets a caller of GetSession set `include_private`.
+ */
+export const ROLES = [
+  "issuer",
+  "validator",
+  "revoker",
+  "auditor",
+  "admin",
+  "private-reader",
+] as const;
 
 /** One of `ROLES`. */
 export type Role = (typeof ROLES)[number];

@@ -10,42 +10,46 @@ import { encodeFacts } from "./session-codec.js";
  * valid `Session` message, so it can be decoded and searched without a key. It has no attributes,
  * and begins with the reserved field 1000:
  *
- *   MARK · field length (2 bytes) · key id length (1 byte) · key id · ciphertext · other fields
+ *   MARK · field length (varint) · key id length (1 byte) · key id · ciphertext · other fields
  *
  * The plaintext is a `Session` that contains only the attributes. Concatenating protobuf messages
- * merges them, so a validation can decrypt the attributes without decoding anything.
+ * merges them, so a validation can decrypt the attributes without decoding anything. Private
+ * attributes are stored apart from the `facts`, in the same format.
  */
 
 /** The protobuf tag of field 1000. It must match `server/lua/lib/version.lua`. */
 const MARK = Buffer.from([0xc2, 0x3e]);
-/**
- * The field length is always a two-byte varint. That allows up to 16 KiB, and attributes are
- * limited to 8 KiB.
- */
-const FIELD_AT = 4;
-const KEY_ID_AT = 5;
 
-type Stored = Pick<SessionRecord, "sessionId" | "facts">;
+interface Stored extends Pick<SessionRecord, "sessionId" | "facts"> {
+  /** True if `facts` holds the session's private attributes. */
+  readonly isPrivate?: boolean;
+}
+
+/** Returns the private attributes of a record or command for the functions here, if it has any. */
+export function privatePart({
+  sessionId,
+  privateFacts,
+}: Pick<SessionRecord, "sessionId" | "privateFacts">): Stored | undefined {
+  return privateFacts && { sessionId, facts: privateFacts, isPrivate: true };
+}
 
 /**
  * Encrypts the attributes in the session data. Returns the data unchanged if it has no attributes
  * or there is no write key.
  */
-export function sealFacts({ writeKey }: Keyring, { sessionId, facts }: Stored): Buffer {
+export function sealFacts({ writeKey }: Keyring, { sessionId, facts, isPrivate }: Stored): Buffer {
   if (writeKey === undefined) return facts;
   const session = Session.decode(facts);
   const { tenantId, attributes } = session;
   if (attributes.size === 0) return facts;
   const plain = encodeFacts({ ...Session.create(), attributes });
-  const sealed = encrypt(writeKey.key, { tenantId, sessionId }, plain);
+  const sealed = encrypt(writeKey.key, { tenantId, sessionId, isPrivate }, plain);
   const length = 1 + writeKey.id.length + sealed.length;
-  if (length >= 2 ** 14)
-    throw new RangeError(
-      `Cannot encrypt the attributes: the result has ${length} bytes, but must be below 16 KiB`,
-    );
+  // Older authority instances expect two bytes here, even if one would be enough.
+  const rest = length < 2 ** 14 ? [length >> 7] : [((length >> 7) & 127) | 128, length >> 14];
   return Buffer.concat([
     MARK,
-    Buffer.from([(length & 127) | 128, length >> 7, writeKey.id.length]),
+    Buffer.from([(length & 127) | 128, ...rest, writeKey.id.length]),
     Buffer.from(writeKey.id, "latin1"),
     sealed,
     encodeFacts({ ...session, attributes: new Map() }),
@@ -58,18 +62,20 @@ export function sealFacts({ writeKey }: Keyring, { sessionId, facts }: Stored): 
  */
 export function openFacts(
   { keys }: Keyring,
-  { sessionId, facts }: Stored,
+  { sessionId, facts, isPrivate }: Stored,
   knownTenantId?: string,
 ): Buffer | undefined {
   const keyId = keyIdOf(facts);
   if (keyId === undefined) return facts;
   const key = keys.get(keyId);
   if (key === undefined) return undefined;
-  const end = FIELD_AT + (facts.readUInt8(2) & 127) + (facts.readUInt8(3) << 7);
+  const start = fieldStart(facts);
+  let end = start;
+  for (let at = 2; at < start; at += 1) end += (facts.readUInt8(at) & 127) << (7 * (at - 2));
   const rest = facts.subarray(end);
   const tenantId = knownTenantId ?? Session.decode(rest).tenantId;
-  const sealed = facts.subarray(KEY_ID_AT + keyId.length, end);
-  const plain = decrypt(key, { tenantId, sessionId }, sealed);
+  const sealed = facts.subarray(start + 1 + keyId.length, end);
+  const plain = decrypt(key, { tenantId, sessionId, isPrivate }, sealed);
   return plain && Buffer.concat([rest, plain]);
 }
 
@@ -103,5 +109,11 @@ export function resealFacts(keyring: Keyring, stored: Stored): Buffer | undefine
 /** Returns the id of the key that encrypted the attributes, or undefined if they are plaintext. */
 export function keyIdOf(facts: Buffer): string | undefined {
   if (facts[0] !== MARK[0] || facts[1] !== MARK[1]) return undefined;
-  return facts.toString("latin1", KEY_ID_AT, KEY_ID_AT + (facts[FIELD_AT] ?? 0));
+  const start = fieldStart(facts);
+  return facts.toString("latin1", start + 1, start + 1 + (facts[start] ?? 0));
+}
+
+/** Returns the offset after the field length, which has two or three bytes. */
+function fieldStart(facts: Buffer): number {
+  return (facts[3] ?? 0) < 128 ? 4 : 5;
 }

@@ -6,7 +6,7 @@ import type { SessionRecord } from "../store/commands/session-record.js";
 import type { SessionStore } from "../store/session-store.js";
 import { StoreUnavailableError } from "../store/store-error.js";
 import { bindTraces } from "../tracing/active-traces.js";
-import { keyUnavailable, opened, openFacts, sealFacts } from "./encrypted-facts.js";
+import { keyUnavailable, opened, openFacts, privatePart, sealFacts } from "./encrypted-facts.js";
 
 /**
  * Wraps a store so that attributes are encrypted on writes and decrypted on reads, without relying
@@ -18,6 +18,12 @@ import { keyUnavailable, opened, openFacts, sealFacts } from "./encrypted-facts.
 export function encryptingStore(inner: SessionStore, keyring: () => Keyring): SessionStore {
   function seal(sessionId: string, facts: Buffer): Buffer {
     return sealFacts(keyring(), { sessionId, facts });
+  }
+  function sealPrivate(
+    command: Pick<SessionRecord, "sessionId" | "privateFacts">,
+  ): Buffer | undefined {
+    const part = privatePart(command);
+    return part && sealFacts(keyring(), part);
   }
   // The change has already been applied, so the error must not claim that nothing happened (R5).
   function shown<Result extends { readonly record: SessionRecord }>(result: Result): Result {
@@ -34,12 +40,15 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
     ...inner,
     create: async (command, isAwaited) => {
       const facts = seal(command.sessionId, command.facts);
-      const result = await inner.create({ ...command, facts }, isAwaited);
+      const result = await inner.create(
+        { ...command, facts, privateFacts: sealPrivate(command) },
+        isAwaited,
+      );
       return result.kind === "created" ? shown(result) : result;
     },
     update: async (command) => {
       const facts = command.facts && seal(command.sessionId, command.facts);
-      const result = await inner.update({ ...command, facts });
+      const result = await inner.update({ ...command, facts, privateFacts: sealPrivate(command) });
       return result.kind === "updated" ? shown(result) : result;
     },
     rotate: async (command) => {
@@ -52,9 +61,14 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
     },
     read: async (sessionId, precondition, options) => {
       const record = await inner.read(sessionId, precondition, options);
-      if (options?.decrypt === false) return record;
-      const history = record?.history?.map((entry) => opened(keyring(), { ...entry, sessionId }));
-      return record && { ...opened(keyring(), record), ...(history && { history }) };
+      if (record === undefined || options?.decrypt === false) return record;
+      const part = privatePart(record);
+      const history = record.history?.map((entry) => opened(keyring(), { ...entry, sessionId }));
+      return {
+        ...opened(keyring(), record),
+        ...(history && { history }),
+        ...(part && { privateFacts: opened(keyring(), part).facts }),
+      };
     },
     list: async (query) => {
       const page = await inner.list(query);

@@ -78,6 +78,25 @@ export function sessionOf(record: SessionRecord): Session {
 }
 
 /**
+ * Encodes private attributes as a `Session` that has only them and the tenant, so that they can be
+ * encrypted like other session data. The result is empty if there are none.
+ */
+export function encodePrivateFacts(
+  tenantId: string,
+  attributes: ReadonlyMap<string, string>,
+): Buffer {
+  if (attributes.size === 0) return Buffer.alloc(0);
+  return encodeFacts({ ...Session.create(), tenantId, attributes: new Map(attributes) });
+}
+
+/** Decodes the private attributes of a record that was read with them. */
+export function privateAttributesOf({ privateFacts }: SessionRecord): Map<string, string> {
+  return privateFacts === undefined
+    ? new Map<string, string>()
+    : Session.decode(privateFacts).attributes;
+}
+
+/**
  * Returns the authentication data that validations check requirements against. The authentication
  * time is converted to an age here, using this machine's time `nowMs`, because the store's clock
  * may be ahead of both this machine's and the login service's.

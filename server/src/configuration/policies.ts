@@ -1,12 +1,14 @@
 import { z } from "zod";
 
 import {
+  ATTRIBUTE_BYTES_MAX,
+  ATTRIBUTES_MAX,
   BINDING_MODES,
   DEFAULT_POLICY,
   LIMIT_ACTIONS,
   type SessionPolicy,
 } from "../session/policy.js";
-import { SHIPPED_POLICIES } from "../session/shipped-policies.js";
+import { EXPRESS_SESSION_POLICY_NAME, SHIPPED_POLICIES } from "../session/shipped-policies.js";
 import type { Bounds, DurationBounds } from "./fields.js";
 
 const SECOND_MS = 1000;
@@ -38,8 +40,17 @@ export const SESSIONS_PER_SUBJECT: Bounds = { min: 0, max: 500 };
 /** The range of `max_sessions_per_device`. One step of a creation evicts at most 10 sessions. */
 export const SESSIONS_PER_DEVICE: Bounds = { min: 0, max: 10 };
 
-/** The range of `history_versions`. Each update copies the whole history in Redis, up to 100 kB. */
+/** The range of `history_versions`. Each update copies the whole history in Redis, up to 300 kB. */
 export const HISTORY_VERSIONS: Bounds = { min: 0, max: 10 };
+
+/** The range of `max_attributes`. */
+export const ATTRIBUTES: Bounds = { min: 1, max: ATTRIBUTES_MAX };
+
+/** The range of `max_attribute_bytes`. */
+export const ATTRIBUTE_BYTES: Bounds = { min: 1, max: ATTRIBUTE_BYTES_MAX };
+
+/** The range of `max_private_attribute_bytes`. */
+export const PRIVATE_ATTRIBUTE_BYTES: Bounds = { min: 0, max: ATTRIBUTE_BYTES_MAX };
 
 /** The range of an authenticator assurance level (AAL). */
 export const ASSURANCE_LEVEL: Bounds = { min: 0, max: 3 };
@@ -68,6 +79,13 @@ const policySchema = z
     recoveryWindowMs: millis(POLICY_DURATIONS.recoveryWindowMs),
     retentionMs: millis(POLICY_DURATIONS.retentionMs),
     historyVersions: z.int().min(HISTORY_VERSIONS.min).max(HISTORY_VERSIONS.max),
+    maxAttributes: z.int().min(ATTRIBUTES.min).max(ATTRIBUTES.max),
+    maxAttributeBytes: z.int().min(ATTRIBUTE_BYTES.min).max(ATTRIBUTE_BYTES.max),
+    maxPrivateAttributeBytes: z
+      .int()
+      .min(PRIVATE_ATTRIBUTE_BYTES.min)
+      .max(PRIVATE_ATTRIBUTE_BYTES.max),
+    allowSecretNames: z.boolean(),
     binding: z.strictObject({
       ipAddress: bindingMode,
       userAgent: bindingMode,
@@ -94,11 +112,23 @@ export type PolicyOverrides = Readonly<Record<string, PolicyOverride>>;
 
 /**
  * Fills in a policy's omitted settings from the built-in policy of the same name, or from the
- * default policy if no built-in policy has that name.
+ * default policy if no built-in policy has that name or `replacesBuiltIn` is true.
  */
 export function completePolicy(name: string, override: PolicyOverride): SessionPolicy {
-  const shipped = SHIPPED_POLICIES.get(name) ?? DEFAULT_POLICY;
-  return { ...shipped, ...override, binding: { ...shipped.binding, ...override.binding } };
+  const shipped = replacesBuiltIn(name, override) ? undefined : SHIPPED_POLICIES.get(name);
+  const base = shipped ?? DEFAULT_POLICY;
+  return { ...base, ...override, binding: { ...base.binding, ...override.binding } };
+}
+
+/**
+ * True for a policy named `express-session` that may have been written for a release without that
+ * built-in policy, because it uses no newer setting. It keeps its meaning: inheriting would extend
+ * its timeouts to 400 days and lift its session limit.
+ */
+export function replacesBuiltIn(name: string, override: PolicyOverride): boolean {
+  const { maxAttributes, maxAttributeBytes, maxPrivateAttributeBytes, allowSecretNames } = override;
+  const newer = maxAttributes ?? maxAttributeBytes ?? maxPrivateAttributeBytes ?? allowSecretNames;
+  return name === EXPRESS_SESSION_POLICY_NAME && newer === undefined;
 }
 
 /**

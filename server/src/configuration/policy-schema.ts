@@ -4,11 +4,14 @@ import { BINDING_MODES, LIMIT_ACTIONS } from "../session/policy.js";
 import { duration, name, whole } from "./fields.js";
 import {
   ASSURANCE_LEVEL,
+  ATTRIBUTE_BYTES,
+  ATTRIBUTES,
   HISTORY_VERSIONS,
   IP_PREFIX_V4,
   IP_PREFIX_V6,
   POLICY_DURATIONS,
   type PolicyOverride,
+  PRIVATE_ATTRIBUTE_BYTES,
   SESSIONS_PER_DEVICE,
   SESSIONS_PER_SUBJECT,
 } from "./policies.js";
@@ -63,6 +66,26 @@ export const policySchema = z.strictObject({
     .optional()
     .describe(
       "The number of earlier versions of a session's attributes that are retained as its [history](../sdk/attributes.md#history)",
+    ),
+  max_attributes: whole(ATTRIBUTES)
+    .optional()
+    .describe(
+      "The maximum number of a session's attributes. Private attributes are counted separately",
+    ),
+  max_attribute_bytes: whole(ATTRIBUTE_BYTES)
+    .optional()
+    .describe("The maximum total size of the keys and values of a session's attributes"),
+  max_private_attribute_bytes: whole(PRIVATE_ATTRIBUTE_BYTES)
+    .optional()
+    .describe(
+      "The maximum total size of the keys and values of a session's [private attributes](../sdk/attributes.md#private-attributes). 0 disables them",
+    ),
+  allow_secret_names: z
+    .boolean({ error: "true or false" })
+    .meta({ bound: "true or false" })
+    .optional()
+    .describe(
+      "Whether attributes may have the names that are denied by default, such as `password`. A configured `denied_attributes` list always applies",
     ),
   binding: z
     .strictObject({
@@ -122,6 +145,10 @@ export function toPolicyOverride(entry: PolicyEntry): PolicyOverride {
     recoveryWindowMs: entry.recovery_window,
     retentionMs: entry.retention,
     historyVersions: entry.history_versions,
+    maxAttributes: entry.max_attributes,
+    maxAttributeBytes: entry.max_attribute_bytes,
+    maxPrivateAttributeBytes: entry.max_private_attribute_bytes,
+    allowSecretNames: entry.allow_secret_names,
     binding:
       entry.binding &&
       written({

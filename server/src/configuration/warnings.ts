@@ -2,7 +2,7 @@ import { formatDuration } from "../base/duration.js";
 import type { SessionPolicy } from "../session/policy.js";
 import { fileKeyOf } from "./limits.js";
 import { isBlank } from "./parse-yaml.js";
-import { completePolicy } from "./policies.js";
+import { completePolicy, replacesBuiltIn } from "./policies.js";
 import { toPolicyOverride } from "./policy-schema.js";
 import type { ConfigurationFile } from "./schema.js";
 
@@ -36,6 +36,12 @@ function literalStars({ callers = [] }: ConfigurationFile): readonly string[] {
 function inheritedSettings({ policies }: ConfigurationFile): readonly string[] {
   return Object.entries(policies).flatMap(([name, entry]) => {
     const override = toPolicyOverride(entry);
+    if (replacesBuiltIn(name, override)) {
+      return [
+        `policies.${name} inherits the defaults, and not the built-in policy of that name; ` +
+          "set allow_secret_names or an attribute limit in it to inherit from the built-in policy",
+      ];
+    }
     const plain = new Map(settingsOf(completePolicy("", override)));
     const inherited = settingsOf(completePolicy(name, override))
       .filter(([key, value]) => plain.get(key) !== value)

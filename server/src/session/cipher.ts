@@ -30,6 +30,8 @@ export const NO_KEYS: Keyring = { keys: new Map(), writeKey: undefined };
 interface Owner {
   readonly tenantId: string;
   readonly sessionId: string;
+  /** True for private attributes, so that they cannot be decrypted in place of ordinary ones. */
+  readonly isPrivate?: boolean | undefined;
 }
 
 const ALGORITHM = "aes-256-gcm";
@@ -62,8 +64,9 @@ export function decrypt(key: KeyObject, owner: Owner, sealed: Buffer): Buffer | 
   }
 }
 
-function bind(key: KeyObject, { tenantId, sessionId }: Owner) {
+function bind(key: KeyObject, { tenantId, sessionId, isPrivate = false }: Owner) {
+  const purpose = isPrivate ? "private attributes" : "attributes";
   // The newline is an unambiguous separator, because neither id can contain a control character.
-  const associated = Buffer.from(`coatcheck attributes 1\n${tenantId}\n${sessionId}`);
+  const associated = Buffer.from(`coatcheck ${purpose} 1\n${tenantId}\n${sessionId}`);
   return { associated, sessionKey: createHmac("sha256", key).update(associated).digest() };
 }

@@ -43,8 +43,8 @@ const STATEMENT = new RegExp(
 export interface DeniedNames {
   /** The denied names, keyed by their normalized form from `lettersOf`. */
   readonly names: ReadonlyMap<string, string>;
-  /** True if a name that only mentions one of them, such as `has_password`, is allowed. */
-  readonly allowsMentions: boolean;
+  /** True for the default list, and false for a configured one. */
+  readonly isBuiltIn: boolean;
 }
 
 /**
@@ -53,7 +53,7 @@ export interface DeniedNames {
  */
 export function denyNames(configured?: readonly string[]): DeniedNames {
   const names = new Map((configured ?? DENIED_NAMES).map((name) => [lettersOf(name), name]));
-  return { names, allowsMentions: configured === undefined };
+  return { names, isBuiltIn: configured === undefined };
 }
 
 /**
@@ -64,7 +64,7 @@ export function denyNames(configured?: readonly string[]): DeniedNames {
 export function findDeniedName(attribute: string, denied: DeniedNames): string | undefined {
   const letters = lettersOf(attribute);
   for (const [end, name] of denied.names) {
-    if (letters.endsWith(end) && !(denied.allowsMentions && isMention(attribute, name))) {
+    if (letters.endsWith(end) && !(denied.isBuiltIn && isMention(attribute, name))) {
       return name;
     }
   }

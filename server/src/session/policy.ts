@@ -63,6 +63,17 @@ export interface SessionPolicy {
    * current value.
    */
   readonly historyVersions: number;
+  /**
+   * The maximum number of attributes, up to 256. Private attributes are counted separately. Each
+   * update uses the policy's current value of this and the next three settings.
+   */
+  readonly maxAttributes: number;
+  /** The maximum total size of the attributes' keys and values in UTF-8 bytes, up to 24,576. */
+  readonly maxAttributeBytes: number;
+  /** The same limit for private attributes. 0 disables them. */
+  readonly maxPrivateAttributeBytes: number;
+  /** True if the built-in list of denied attribute names does not apply. A configured list does. */
+  readonly allowSecretNames: boolean;
   readonly binding: {
     readonly ipAddress: BindingMode;
     readonly userAgent: BindingMode;
@@ -105,6 +116,15 @@ export interface TenantRules {
 
 const MINUTE_MS = 60_000;
 
+/** The highest `maxAttributes`. Many tiny attributes are costly to process. */
+export const ATTRIBUTES_MAX = 256;
+
+/**
+ * The highest `maxAttributeBytes`. With its other fields, the largest session stays below 32 KiB,
+ * so that a batch of 256 validations fits into the 8 MiB that every SDK version accepts.
+ */
+export const ATTRIBUTE_BYTES_MAX = 24_576;
+
 /** The name of the policy that is used if a request names none. */
 export const DEFAULT_POLICY_NAME = "default";
 
@@ -121,6 +141,11 @@ export const DEFAULT_POLICY: SessionPolicy = {
   recoveryWindowMs: 0,
   retentionMs: 10 * MINUTE_MS,
   historyVersions: 0,
+  // Older authority instances cannot handle more than this, so an operator must opt in to more.
+  maxAttributes: 64,
+  maxAttributeBytes: 8192,
+  maxPrivateAttributeBytes: 0,
+  allowSecretNames: false,
   binding: { ipAddress: "off", userAgent: "off", deviceId: "off" },
   minAal: 0,
   maxAuthAgeMs: 0,

@@ -4,6 +4,9 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
+/** The name of the policy for applications that move from the express-session library. */
+export const EXPRESS_SESSION_POLICY_NAME = "express-session";
+
 /**
  * The built-in policies, by name. The configuration can override their individual settings.
  * `test/contract/cases/shipped-policies.ts` checks their timeouts against those that NIST SP
@@ -40,6 +43,17 @@ export const SHIPPED_POLICIES: ReadonlyMap<string, SessionPolicy> = new Map([
       },
       minAal: 2,
       maxAuthAgeMs: 5 * MINUTE_MS,
+    },
+  ],
+  [
+    EXPRESS_SESSION_POLICY_NAME,
+    {
+      ...DEFAULT_POLICY,
+      // These are only ceilings. The adapter shortens the idle timeout to the cookie's lifetime.
+      idleTimeoutMs: 400 * DAY_MS,
+      absoluteTimeoutMs: 400 * DAY_MS,
+      maxSessionsPerSubject: 0,
+      allowSecretNames: true,
     },
   ],
 ]);

@@ -29,6 +29,20 @@ export function describeRewrite(test: ContractCase): void {
       expect(await world.events()).toEqual(events);
     });
 
+    test("a rewrite replaces private attributes only if it has some", async (world) => {
+      const { sessions } = world.store;
+      const { sessionId } = await world.create({ privateFacts: Buffer.from("first") });
+      const stored = [];
+
+      for (const privateFacts of [undefined, Buffer.from("second")]) {
+        await sessions.rewrite({ sessionId, expectedVersion: 1, ...BYTES, privateFacts });
+        const read = await sessions.read(sessionId, undefined, { privateFacts: true });
+        stored.push(read?.privateFacts?.toString());
+      }
+
+      expect(stored).toEqual(["first", "second"]);
+    });
+
     test("a rewrite neither overwrites a newer version nor creates a missing session", async (world) => {
       const { sessions } = world.store;
       const session = await world.create();

@@ -26,8 +26,9 @@ const LEVELS = {
 /** Tests the timeouts of the built-in policies on real sessions (S-07). */
 export function describeShippedPolicies(test: ContractCase): void {
   describe("the built-in policies", () => {
-    test("every built-in policy is assigned a NIST assurance level in this test", () => {
-      expect(Object.keys(LEVELS)).toEqual([...SHIPPED_POLICIES.keys()]);
+    test("every built-in policy with fixed timeouts is assigned a NIST assurance level in this test", () => {
+      // The timeouts of `express-session` are only ceilings for those of the application's cookie.
+      expect([...Object.keys(LEVELS), "express-session"]).toEqual([...SHIPPED_POLICIES.keys()]);
       return Promise.resolve();
     });
 

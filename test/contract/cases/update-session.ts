@@ -20,6 +20,43 @@ export function describeUpdate(test: ContractCase): void {
       expect((await world.validate(session)).record?.facts).toEqual(Buffer.from("new facts"));
     });
 
+    test("private attributes are returned only by a read that asks for them", async (world) => {
+      const { sessions } = world.store;
+      const privateFacts = Buffer.from([0, 255, 10]);
+      const session = await world.create({ privateFacts });
+      const updated = mustBe(await world.update(session, { historyVersions: 1 }), "updated");
+
+      const records = [
+        updated.record,
+        (await world.validate(session)).record,
+        await sessions.read(session.sessionId, undefined, { history: true }),
+      ];
+      await world.revoke(session);
+      const read = await sessions.read(session.sessionId, undefined, { privateFacts: true });
+
+      for (const record of records) expect(record).not.toHaveProperty("privateFacts");
+      expect(read).toMatchObject({ state: "revoked", privateFacts });
+    });
+
+    test("an update replaces or deletes private attributes, but not on a version conflict", async (world) => {
+      const session = await world.create({ privateFacts: Buffer.from("first") });
+      const stored = [];
+
+      for (const [expectedVersion, text] of [
+        [1, "second"],
+        [1, "stale"],
+        [2, ""],
+      ] as const) {
+        await world.update(session, { expectedVersion, privateFacts: Buffer.from(text) });
+        const read = await world.store.sessions.read(session.sessionId, undefined, {
+          privateFacts: true,
+        });
+        stored.push(read?.privateFacts?.toString());
+      }
+
+      expect(stored).toEqual(["second", "second", undefined]);
+    });
+
     test("an update retains the requested number of earlier versions, newest first", async (world) => {
       const session = await world.create();
       const kept = [];

@@ -31,6 +31,9 @@ const PAGE_SIZE_DEFAULT = 50;
 /** The maximum number of scan steps per page, which takes a few milliseconds in Redis. */
 const STEPS_MAX = 32;
 
+/** A page ends after the step that exceeds this size. gRPC clients accept 4 MB by default. */
+const PAGE_BYTES = 2_000_000;
+
 const STATES: Readonly<Partial<Record<SessionState, SessionRecord["state"]>>> = {
   [SessionState.ACTIVE]: "active",
   [SessionState.REVOKED]: "revoked",
@@ -61,12 +64,14 @@ export async function findSessions(
   const wanted = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const sessions: Session[] = [];
   const unreadable = new Set<string>();
+  let bytes = 0;
   let cursor = parsePageToken(request.pageToken);
   for (let step = 0; step < STEPS_MAX && cursor.partition < PARTITION_COUNT; step += 1) {
     context.check();
     const { partition } = cursor;
     const found = await store.find({ ...cursor, filter, most: wanted - sessions.length });
     const read = found.records.map((record) => {
+      bytes += record.facts.length;
       // Return a session even if it cannot be decrypted, because revoking it needs no key.
       const facts = openFacts(keyring, record);
       if (facts === undefined) unreadable.add(record.sessionId);
@@ -77,7 +82,7 @@ export async function findSessions(
       found.next === undefined
         ? { partition: partition + 1, after: undefined }
         : { partition, after: found.next };
-    if (sessions.length >= wanted) break;
+    if (sessions.length >= wanted || bytes > PAGE_BYTES) break;
   }
   const partitionsLeft = PARTITION_COUNT - cursor.partition;
   return {

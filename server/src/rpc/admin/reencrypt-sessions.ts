@@ -1,6 +1,6 @@
 import type { ReencryptSessionsRequest, ReencryptSessionsResponse } from "@coatcheck/proto";
 
-import { resealFacts } from "../../codec/encrypted-facts.js";
+import { privatePart, resealFacts } from "../../codec/encrypted-facts.js";
 import type { Keyring } from "../../session/cipher.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { EarlierFacts } from "../../store/commands/session-record.js";
@@ -64,12 +64,15 @@ export async function reencryptSessions(
 
 async function reencrypt({ store, keyring }: Reencrypting, sessionId: string) {
   for (let attempt = 0; attempt < REWRITE_ATTEMPTS_MAX; attempt += 1) {
-    const record = await store.read(sessionId, undefined, { history: true });
+    const record = await store.read(sessionId, undefined, { history: true, privateFacts: true });
     if (record === undefined) return "unchanged";
     const facts = resealFacts(keyring, record);
     if (facts === undefined) return "unreadable";
+    const part = privatePart(record);
+    const privateFacts = part && resealFacts(keyring, part);
     let isChanged = facts !== record.facts;
-    let isWhole = true;
+    isChanged ||= privateFacts !== undefined && privateFacts !== record.privateFacts;
+    let isWhole = part === undefined || privateFacts !== undefined;
     const history: EarlierFacts[] = [];
     for (const entry of record.history ?? []) {
       // A history version whose key is lost must not prevent re-encrypting the rest.
@@ -78,7 +81,7 @@ async function reencrypt({ store, keyring }: Reencrypting, sessionId: string) {
       isChanged ||= resealed !== undefined && resealed !== entry.facts;
       history.push({ ...entry, facts: resealed ?? entry.facts });
     }
-    const command = { sessionId, expectedVersion: record.version, facts, history };
+    const command = { sessionId, expectedVersion: record.version, facts, privateFacts, history };
     const result = isChanged ? await store.rewrite(command) : "unchanged";
     if (result !== "overtaken") return isWhole ? result : "unreadable";
   }

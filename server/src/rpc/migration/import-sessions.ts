@@ -24,10 +24,10 @@ import type { SessionPolicy } from "../../session/policy.js";
 import { mintSessionId } from "../../session/token.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
 import type { CallContext } from "../calls/call-context.js";
-import { refuseDeniedNames } from "../rules/attribute-names.js";
 import { enforceRules, type RuleTable } from "../rules/field-rules.js";
 import { IMPORT_ITEM_RULES } from "../rules/migration-rules.js";
 import {
+  checkAttributes,
   countCreation,
   factsOf,
   partitionFor,
@@ -130,8 +130,9 @@ function isShortened(one: Import, { idleTimeoutMs, absoluteTimeoutMs }: SessionP
  * never evicts existing sessions, because they are newer and in use.
  */
 function admitTerms({ environment, session }: Import): SessionPolicy {
-  refuseDeniedNames("attributes", session.attributes, environment.deniedAttributes);
-  return { ...termsOf(environment, session), limitAction: "deny", deviceLimitAction: "deny" };
+  const policy = termsOf(environment, session);
+  checkAttributes(environment, session);
+  return { ...policy, limitAction: "deny", deviceLimitAction: "deny" };
 }
 
 async function create(one: Import): Promise<ImportResult> {
@@ -145,6 +146,7 @@ async function create(one: Import): Promise<ImportResult> {
     environment,
     {
       facts: factsOf(mintSessionId(mapping.partition), session),
+      privateAttributes: session.privateAttributes,
       policy,
       nonce: randomBytes(32),
       tokenDigest: foreignDigest(one.id),

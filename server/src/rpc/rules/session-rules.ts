@@ -13,6 +13,7 @@ import {
   type RecoverSessionRequest,
 } from "@coatcheck/proto";
 
+import { ATTRIBUTES_MAX } from "../../session/policy.js";
 import {
   amr,
   duration,
@@ -45,13 +46,7 @@ import {
 import { providerLogin } from "./provider-rules.js";
 import { TENANTS_MAX } from "./revocation-rules.js";
 
-/** The maximum total size of a session's attribute keys and values, in UTF-8 bytes. */
-const ATTRIBUTES_BYTES_MAX = 8192;
-/** The maximum number of attributes per session. Many tiny attributes are costly to process. */
-const ATTRIBUTES_MAX = 64;
-/** The limits that `attributesFit` checks, in words for an error message. */
-export const ATTRIBUTES_BOUND = `within ${ATTRIBUTES_MAX} attributes and ${ATTRIBUTES_BYTES_MAX} bytes of keys and values in total`;
-/** The maximum batch size. 256 responses of 320 bytes stay far below a client's message limit. */
+/** The maximum batch size. `ATTRIBUTE_BYTES_MAX` keeps the response within the message limit. */
 const BATCH_ITEMS_MAX = 256;
 /** The maximum number of touches per request: 71 kB, which is below the message limit (S-40). */
 const TOUCH_ITEMS_MAX = 1000;
@@ -99,7 +94,7 @@ export function timedRules(nowMs: () => number): TimedRules {
         ),
       ],
       lifetime: lifetime<CreateSessionRequest>(nowMs),
-      privateAttributes: attributes("private_attributes", (m) => m.privateAttributes ?? new Map()),
+      privateAttributes: attributes("private_attributes", (m) => m.privateAttributes),
       provider: providerLogin<CreateSessionRequest>("provider", (m) => m.provider),
     }),
     rotate: rulesOf<RotateSessionRequest>(
@@ -118,16 +113,11 @@ export function timedRules(nowMs: () => number): TimedRules {
         policy: [identifier("policy", (m) => m.policy, NAME_BYTES)],
         lifetime: lifetime<RotateSessionRequest>(nowMs),
         device: device<RotateSessionRequest>(),
-        attributes: attributes("attributes", (m) => m.attributes ?? new Map()),
-        removeAttributes: [
-          itemCount("remove_attributes", (m) => m.removeAttributes ?? [], ATTRIBUTES_MAX),
-          attributeKeys("remove_attributes", (m) => m.removeAttributes ?? []),
-          plain(
-            "remove_attributes",
-            "a list of keys that do not also appear in the attributes field",
-            (m) => !(m.removeAttributes ?? []).some((key) => m.attributes?.has(key)),
-          ),
-        ],
+        attributes: attributes("attributes", (m) => m.attributes),
+        removeAttributes: removals("remove_attributes", (m) => m.removeAttributes ?? [], {
+          field: "attributes",
+          read: (m) => m.attributes,
+        }),
         privateAttributes: attributes(
           "private_attributes",
           (m) => m.privateAttributes ?? new Map(),
@@ -252,6 +242,8 @@ export const GET_RULES = rulesOf<GetSessionRequest>({
   ],
   // Both true and false are valid.
   includeHistory: [],
+  // The handler checks the caller's role.
+  includePrivate: [],
 });
 
 /** The rules of ListSessions. */
@@ -264,7 +256,7 @@ export const LIST_RULES = rulesOf<ListSessionsRequest>({
   deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BYTES)],
 });
 
-/** The rules of UpdateSession. The handler checks the total attribute size after merging. */
+/** The rules of UpdateSession. */
 export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   sessionId: [
     sessionIdIfNamed("session_id", (m) => (m.ownedSessionId === "" ? m.sessionId : undefined)),
@@ -278,15 +270,12 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
     }),
   ],
   set: attributes("set", (m) => m.set),
-  remove: [
-    itemCount("remove", (m) => m.remove, ATTRIBUTES_MAX),
-    attributeKeys("remove", (m) => m.remove),
-    plain(
-      "remove",
-      "a list of keys that do not also appear in the set field",
-      (m) => !m.remove.some((key) => m.set.has(key)),
-    ),
-  ],
+  remove: removals("remove", (m) => m.remove, { field: "set", read: (m) => m.set }),
+  setPrivate: attributes("set_private", (m) => m.setPrivate),
+  removePrivate: removals("remove_private", (m) => m.removePrivate ?? [], {
+    field: "set_private",
+    read: (m) => m.setPrivate,
+  }),
   expectedVersion: [
     plain(
       "expected_version",
@@ -300,40 +289,38 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   ...owner<UpdateSessionRequest>(),
 });
 
-/** True if the attributes are within a session's limits on count and total size. */
-export function attributesFit(attributes: ReadonlyMap<string, string>): boolean {
-  let bytes = 0;
-  for (const [key, value] of attributes) {
-    bytes += utf8Bytes(key) + utf8Bytes(value);
-  }
-  return attributes.size <= ATTRIBUTES_MAX && bytes <= ATTRIBUTES_BYTES_MAX;
-}
-
-/** Describes attributes that do not fit into a session by their count and size, after "has". */
-export function attributesFinding(attributes: ReadonlyMap<string, string>): string {
-  const bytes = [...attributes].flat().reduce((sum, text) => sum + utf8Bytes(text), 0);
-  const count = attributes.size === 1 ? "1 attribute" : `${attributes.size} attributes`;
-  return `${count} and ${bytes} bytes; remove or shorten attributes`;
-}
-
+/** The rules of a map of attributes. The handler checks its size against the session's policy. */
 function attributes<Message>(
   field: string,
-  read: (message: Message) => ReadonlyMap<string, string>,
+  read: (message: Message) => ReadonlyMap<string, string> | undefined,
 ): RuleTable<Message> {
+  function badKey(message: Message): string | undefined {
+    return [...(read(message)?.keys() ?? [])].find((key) => !isAttributeKey(key));
+  }
+  const bound = `a map with keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes`;
   return [
     withFinding(
-      plain(field, ATTRIBUTES_BOUND, (m) => attributesFit(read(m))),
-      (m) => `it has ${attributesFinding(read(m))}`,
+      plain(field, bound, (m) => badKey(m) === undefined),
+      (m) => `one key has ${utf8Bytes(badKey(m) ?? "")} bytes; rename that attribute`,
     ),
-    withFinding(
-      plain(field, `a map with keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes`, (m) =>
-        [...read(m).keys()].every(isAttributeKey),
-      ),
-      (m) => {
-        const key = [...read(m).keys()].find((each) => !isAttributeKey(each)) ?? "";
-        return `one key has ${utf8Bytes(key)} bytes; rename that attribute`;
-      },
-    ),
+  ];
+}
+
+/** The rules of a list of attributes to remove, given the field with the attributes to set. */
+function removals<Message>(
+  field: string,
+  read: (message: Message) => readonly string[],
+  set: {
+    readonly field: string;
+    readonly read: (message: Message) => ReadonlyMap<string, string> | undefined;
+  },
+): RuleTable<Message> {
+  return [
+    itemCount(field, read, ATTRIBUTES_MAX),
+    attributeKeys(field, read),
+    plain(field, `a list of keys that do not also appear in the ${set.field} field`, (m) => {
+      return !read(m).some((key) => set.read(m)?.has(key) === true);
+    }),
   ];
 }
 

@@ -4,7 +4,7 @@ import { type RotateSessionResponse, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
 import { millisToDuration, toWireOutcome, toWireRevision } from "../../codec/convert.js";
-import { sessionOf } from "../../codec/session-codec.js";
+import { privateAttributesOf, sessionOf } from "../../codec/session-codec.js";
 import type { ValidationOutcome } from "../../session/outcome.js";
 import { keyDigest, subjectPartition } from "../../session/partition.js";
 import { mintSessionId, tokenDigest } from "../../session/token.js";
@@ -16,10 +16,8 @@ import type { RevocationCause } from "../../store/commands/revocation-cause.js";
 import type { ValidateReply } from "../../store/commands/validate-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { refuseDeniedNames } from "../rules/attribute-names.js";
-import { invalidField } from "../rules/field-rules.js";
-import { ATTRIBUTES_BOUND, attributesFinding, attributesFit } from "../rules/session-rules.js";
 import { RpcError } from "../wire/status.js";
+import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import {
   countCreation,
   type Created,
@@ -76,6 +74,8 @@ import { policyNameAtLogin, termsOf } from "./terms.js";
 interface Login {
   readonly rotation: RequestedRotation;
   readonly anonymous: Session;
+  /** The private attributes of the anonymous session. */
+  readonly privateAttributes: ReadonlyMap<string, string>;
   readonly request: RequestRecord | undefined;
   readonly origin: AuditOrigin;
   readonly isAwaited: () => boolean;
@@ -95,7 +95,9 @@ export async function bindSubject(
   context: CallContext,
 ): Promise<RotateSessionResponse> {
   const precondition = preconditionOf(context.caller, rotation.request);
-  const record = await environment.store.read(rotation.presented.sessionId, precondition);
+  const record = await environment.store.read(rotation.presented.sessionId, precondition, {
+    privateFacts: true,
+  });
   if (record === undefined) {
     return refuse("not-found", undefined);
   }
@@ -103,6 +105,7 @@ export async function bindSubject(
   const request = rotationRecord(rotation);
   const login = {
     ...{ rotation, anonymous, request, origin: context.origin },
+    privateAttributes: privateAttributesOf(record),
     isAwaited: () => context.isAwaited(),
   };
   const presented = await present(environment, login);
@@ -276,6 +279,7 @@ function handOut(
     revision: toWireRevision(created.revision),
     replacedRevision: replaced === undefined ? undefined : toWireRevision(replaced.revision),
     ended: undefined,
+    privateApplied: (login.rotation.request.privateAttributes?.size ?? 0) > 0,
   };
 }
 
@@ -287,17 +291,19 @@ function successorOf(environment: SessionEnvironment, login: Login): NewSession 
     ...{ device, policy: policyNameAtLogin(environment, rotation.request, anonymous) },
   };
   const policy = termsOf(environment, { ...raised, lifetime });
-  const { attributes: set = new Map<string, string>(), removeAttributes = [] } = rotation.request;
-  refuseDeniedNames("attributes", set, environment.deniedAttributes);
-  const attributes = new Map([...anonymous.attributes, ...set]);
-  for (const key of removeAttributes) attributes.delete(key);
-  if (!attributesFit(attributes)) {
-    throw invalidField(
-      "attributes",
-      `small enough to keep the session ${ATTRIBUTES_BOUND}`,
-      `the session would have ${attributesFinding(attributes)}`,
-    );
-  }
+  const attributes = changeAttributes(environment, {
+    policy: raised.policy,
+    field: "attributes",
+    before: anonymous.attributes,
+    set: rotation.request.attributes,
+    remove: rotation.request.removeAttributes,
+  });
+  const privateAttributes = changePrivateAttributes(environment, {
+    policy: raised.policy,
+    field: "private_attributes",
+    before: login.privateAttributes,
+    set: rotation.request.privateAttributes,
+  });
   const sessionId = mintSessionId(partitionOfLogin(login));
   const nonce = randomBytes(16);
   const successor = deriveSuccessor(rotation, sessionId, nonce);
@@ -311,6 +317,7 @@ function successorOf(environment: SessionEnvironment, login: Login): NewSession 
       provider: rotation.request.provider,
       replacesSessionId: anonymous.sessionId,
     },
+    privateAttributes,
     policy,
     nonce,
     tokenDigest: tokenDigest(successor.token),

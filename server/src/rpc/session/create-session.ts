@@ -16,8 +16,8 @@ import {
 } from "../../session/token.js";
 import type { CallContext } from "../calls/call-context.js";
 import { requestRecord, requestSuperseded } from "../calls/idempotent-call.js";
-import { refuseDeniedNames } from "../rules/attribute-names.js";
 import {
+  checkAttributes,
   countCreation,
   type Created,
   factsOf,
@@ -58,16 +58,18 @@ export async function createSession(
   context: CallContext,
 ): Promise<CreateSessionResponse> {
   refuseWhileStopped(environment);
-  refuseDeniedNames("attributes", request.attributes, environment.deniedAttributes);
   const named = { ...request, policy: policyNameOf(request.policy) };
   const { tenantId, subject, retrySecret } = request;
   const policy = termsOf(environment, named);
+  checkAttributes(environment, named);
+  const hasPrivate = (request.privateAttributes?.size ?? 0) > 0;
   await environment.rates.admitCreate({ caller: context.callerKey, tenantId, subject });
   const sessionId = mintSessionId(partitionFor(named));
   const nonce = randomBytes(32);
   const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });
   const session: NewSession = {
     facts: factsOf(sessionId, named),
+    privateAttributes: request.privateAttributes,
     policy,
     nonce,
     tokenDigest: tokenDigest(tokens.token),
@@ -77,7 +79,8 @@ export async function createSession(
       scope: [tenantId],
       requestId: request.requestId,
       effect: [argumentsOf(named)],
-      isSalted: environment.keyring.writeKey !== undefined && request.attributes.size > 0,
+      isSalted:
+        hasPrivate || (environment.keyring.writeKey !== undefined && request.attributes.size > 0),
     }),
     audit: { ...context.origin, origin: request.origin },
   };
@@ -98,6 +101,7 @@ export async function createSession(
     recoveryToken: issue.recoveryToken ?? "",
     evicted: [...result.evicted],
     revision: toWireRevision(result.revision),
+    privateApplied: hasPrivate,
   };
 }
 
@@ -134,6 +138,7 @@ function argumentsOf(request: CreateSessionRequest): Buffer {
   const deciding: CreateSessionRequest = {
     ...request,
     attributes: sortedAttributes(request.attributes),
+    privateAttributes: request.privateAttributes && sortedAttributes(request.privateAttributes),
     requestId: "",
     retrySecret: Buffer.alloc(0),
   };

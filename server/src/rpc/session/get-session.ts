@@ -7,7 +7,7 @@ import {
 
 import type { Caller } from "../../callers/caller.js";
 import { millisToTimestamp } from "../../codec/convert.js";
-import { sessionOf, usageOf } from "../../codec/session-codec.js";
+import { privateAttributesOf, sessionOf, usageOf } from "../../codec/session-codec.js";
 import { preconditionOf } from "../calls/precondition.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { GET_RULES } from "../rules/session-rules.js";
@@ -21,9 +21,18 @@ export async function getSession(
   caller: Caller,
 ): Promise<GetSessionResponse> {
   enforceRules(GET_RULES, request);
+  const { includePrivate = false } = request;
+  if (includePrivate && !caller.roles.has("private-reader")) {
+    throw new RpcError(
+      "CALLER_NOT_ALLOWED",
+      "include_private needs the role private-reader, which the caller lacks; grant it in the " +
+        "authority's configuration before retrying",
+    );
+  }
   const precondition = preconditionOf(caller, request);
   const record = await environment.store.read(request.sessionId, precondition, {
     history: request.includeHistory,
+    privateFacts: includePrivate,
   });
   if (record === undefined) {
     throw sessionNotFound(request.sessionId);
@@ -38,6 +47,9 @@ export async function getSession(
     session: { ...session, attributes: selectAttributes(session.attributes, request) },
     history: entries && { entries },
     usage: usageOf(record),
+    privateAttributes: includePrivate
+      ? { entries: selectAttributes(privateAttributesOf(record), request) }
+      : undefined,
   };
 }
 

@@ -4,13 +4,19 @@ import type { CreateSessionRequest } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
 import { toWireBindingPolicy } from "../../codec/convert.js";
-import { statedFacts, encodeFacts, type Facts } from "../../codec/session-codec.js";
+import {
+  encodeFacts,
+  encodePrivateFacts,
+  type Facts,
+  statedFacts,
+} from "../../codec/session-codec.js";
 import { hashParts, PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { refuseReusedId, requestSuperseded } from "../calls/idempotent-call.js";
 import { internalError, RpcError } from "../wire/status.js";
+import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 /** The parts of a new session that differ between creation, login, recovery and import. */
@@ -19,6 +25,7 @@ export interface NewSession extends Pick<
   "policy" | "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
 > {
   readonly facts: Omit<Facts, "bindingPolicy">;
+  readonly privateAttributes: ReadonlyMap<string, string> | undefined;
   readonly nonce: Buffer;
   /** Undefined if the session cannot be recovered. Only its digest is stored. */
   readonly recoveryToken: string | undefined;
@@ -33,7 +40,7 @@ export async function storeNewSession(
   session: NewSession,
   call: Pick<CallContext, "isAwaited">,
 ): Promise<CreateResult> {
-  const { facts, policy, recoveryToken } = session;
+  const { facts, privateAttributes, policy, recoveryToken } = session;
   const command: CreateCommand = {
     sessionId: facts.sessionId,
     tenantId: facts.tenantId,
@@ -49,6 +56,9 @@ export async function storeNewSession(
     facts: encodeFacts(
       Object.assign({}, facts, { bindingPolicy: toWireBindingPolicy(policy.binding) }),
     ),
+    privateFacts: privateAttributes?.size
+      ? encodePrivateFacts(facts.tenantId, privateAttributes)
+      : undefined,
     tokenDigest: session.tokenDigest,
     nonce: session.nonce.toString("hex"),
     recoveryDigest: recoveryToken === undefined ? undefined : tokenDigest(recoveryToken),
@@ -61,6 +71,19 @@ export async function storeNewSession(
     audit: session.audit,
   };
   return await environment.store.create(command, () => call.isAwaited());
+}
+
+/** Throws if the attributes or private attributes of a creation break a rule of its policy. */
+export function checkAttributes(
+  environment: SessionEnvironment,
+  { policy, attributes, privateAttributes }: CreateSessionRequest,
+): void {
+  changeAttributes(environment, { policy, field: "attributes", set: attributes });
+  changePrivateAttributes(environment, {
+    policy,
+    field: "private_attributes",
+    set: privateAttributes,
+  });
 }
 
 /** Updates the counters for a new session and its evictions, unless the call was a retry. */

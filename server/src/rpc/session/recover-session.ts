@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { type RecoverSessionRequest, type RecoverSessionResponse, Session } from "@coatcheck/proto";
 
 import { toWireEnd, toWireOutcome, toWireRevision } from "../../codec/convert.js";
-import { sessionOf } from "../../codec/session-codec.js";
+import { privateAttributesOf, sessionOf } from "../../codec/session-codec.js";
 import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import {
   mintSessionId,
@@ -75,6 +75,7 @@ export async function recoverSession(
   const precondition = { ...preconditionOf(context.caller, request), recoveryDigest };
   const record = await environment.store.read(presented.sessionId, precondition, {
     history: request.restoreVersion !== 0n,
+    privateFacts: true,
   });
   if (record === undefined) {
     const { sessionId } = presented;
@@ -86,8 +87,8 @@ export async function recoverSession(
   }
   context.check();
   const recovery = { request, presented, recoveryDigest };
-  const session = successorOf(environment, recovery, restoredFacts(record, request));
-  const result = await storeNewSession(environment, { ...session, audit: context.origin }, context);
+  const session = { ...successorOf(environment, recovery, record), audit: context.origin };
+  const result = await storeNewSession(environment, session, context);
   if (result.kind === "unrecoverable") {
     // A rejection has a revision only if a reused recovery token caused a revocation.
     if (result.revision !== undefined) {
@@ -118,8 +119,9 @@ function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSession
 function successorOf(
   environment: SessionEnvironment,
   { request, presented, recoveryDigest }: RequestedRecovery,
-  former: Session,
+  record: SessionRecord,
 ): NewSession {
+  const former = restoredFacts(record, request);
   const { tenantId } = former;
   if (!allowsRecovery(environment, former.policy)) {
     throw new RpcError(
@@ -133,6 +135,7 @@ function successorOf(
   const successor = deriveSuccessor({ presented }, sessionId, nonce);
   return {
     facts: { ...former, sessionId, replacesSessionId: presented.sessionId },
+    privateAttributes: privateAttributesOf(record),
     policy,
     nonce,
     tokenDigest: tokenDigest(successor.token),

@@ -2,21 +2,22 @@ import { Session, type UpdateSessionRequest, type UpdateSessionResponse } from "
 
 import { randomBase62 } from "../../base/random.js";
 import { toWireRevision } from "../../codec/convert.js";
-import { encodeFacts, sessionOf, sortedAttributes } from "../../codec/session-codec.js";
+import {
+  encodeFacts,
+  encodePrivateFacts,
+  privateAttributesOf,
+  sessionOf,
+  sortedAttributes,
+} from "../../codec/session-codec.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
 import type { CallContext } from "../calls/call-context.js";
 import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
 import { preconditionOf } from "../calls/precondition.js";
-import { refuseDeniedNames } from "../rules/attribute-names.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
-import {
-  ATTRIBUTES_BOUND,
-  attributesFinding,
-  attributesFit,
-  UPDATE_RULES,
-} from "../rules/session-rules.js";
+import { enforceRules } from "../rules/field-rules.js";
+import { UPDATE_RULES } from "../rules/session-rules.js";
 import { RpcError } from "../wire/status.js";
+import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import { sessionNotFound } from "./get-session.js";
 import {
   CONFLICT_ATTEMPTS_MAX,
@@ -26,6 +27,12 @@ import {
 
 /** A version that never matches. It forces a conflict unless the call is an idempotent retry. */
 const NO_VERSION = 0;
+
+/** The record that an update is based on, with its decoded session data. */
+interface Stored {
+  readonly record: SessionRecord;
+  readonly session: Session;
+}
 
 /**
  * Updates attributes with optimistic locking: it reads the session, writes under a version check,
@@ -38,7 +45,6 @@ export async function updateSession(
   context: CallContext,
 ): Promise<UpdateSessionResponse> {
   enforceRules(UPDATE_RULES, given);
-  refuseDeniedNames("set", given.set, environment.deniedAttributes);
   // Normalize the two id fields, so that a retry matches whichever one it uses.
   const sessionId = given.sessionId === "" ? given.ownedSessionId : given.sessionId;
   const request = { ...given, sessionId };
@@ -57,19 +63,22 @@ async function change(
   context: CallContext,
 ): Promise<UpdateSessionResponse> {
   const eventId = randomBase62(22);
-  const isSalted = environment.keyring.writeKey !== undefined;
+  const privateFacts = namesPrivate(request);
+  const isSalted = privateFacts || environment.keyring.writeKey !== undefined;
   const precondition = preconditionOf(context.caller, request);
   for (let attempt = 1; ; attempt += 1) {
     context.check();
-    const record = await environment.store.read(request.sessionId, precondition);
+    const record = await environment.store.read(request.sessionId, precondition, { privateFacts });
     if (record === undefined) {
       throw sessionNotFound(request.sessionId);
     }
     context.check();
-    const policy = environment.policies.get(policyNameOf(Session.decode(record.facts).policy));
+    const session = Session.decode(record.facts);
+    const policy = environment.policies.get(policyNameOf(session.policy));
     const result = refuseReusedId(
       await environment.store.update({
         ...toCommand(request, record, { eventId, isSalted }),
+        ...changedData(environment, request, { record, session }),
         historyVersions: policy?.historyVersions,
         precondition,
         audit: context.origin,
@@ -100,10 +109,9 @@ function toCommand(
   request: UpdateSessionRequest,
   record: SessionRecord,
   { eventId, isSalted }: { readonly eventId: string; readonly isSalted: boolean },
-): UpdateCommand {
+): Omit<UpdateCommand, "facts"> {
   return {
     sessionId: request.sessionId,
-    facts: changedFacts(request, record.facts),
     expectedVersion: isExpected(request, record) ? record.version : NO_VERSION,
     invalidateCaches: request.invalidateCaches,
     request: requestRecord({
@@ -124,22 +132,40 @@ function isExpected({ expectedVersion }: UpdateSessionRequest, record: SessionRe
   return expectedVersion === undefined || expectedVersion === BigInt(record.version);
 }
 
-/** Returns the encoded session data after the change, or undefined if nothing changes. */
-function changedFacts(request: UpdateSessionRequest, stored: Buffer): Buffer | undefined {
-  const facts = Session.decode(stored);
-  // Re-encode for the comparison, because decryption changes the order of the fields.
-  const before = encodeFacts(facts);
-  for (const key of request.remove) facts.attributes.delete(key);
-  for (const [key, value] of request.set) facts.attributes.set(key, value);
-  if (!attributesFit(facts.attributes)) {
-    throw invalidField(
-      "set",
-      `small enough to keep the session ${ATTRIBUTES_BOUND}`,
-      `the session would have ${attributesFinding(facts.attributes)}`,
-    );
+/** Returns the encoded data after the change. Both parts are undefined if nothing changes. */
+function changedData(
+  environment: SessionEnvironment,
+  request: UpdateSessionRequest,
+  { record, session }: Stored,
+): Pick<UpdateCommand, "facts" | "privateFacts"> {
+  const { policy } = session;
+  const attributes = changeAttributes(environment, {
+    policy,
+    field: "set",
+    before: session.attributes,
+    set: request.set,
+    remove: request.remove,
+  });
+  const facts = encodeFacts({ ...session, attributes });
+  const before = privateAttributesOf(record);
+  const after = changePrivateAttributes(environment, {
+    policy,
+    field: "set_private",
+    before,
+    set: request.setPrivate,
+    remove: request.removePrivate,
+  });
+  // Write even an equal private value. Otherwise the version would confirm a guess to a caller that
+  // may not read the value.
+  if ((request.setPrivate?.size ?? 0) > 0 || after.size < before.size) {
+    return { facts, privateFacts: encodePrivateFacts(session.tenantId, after) };
   }
-  const after = encodeFacts(facts);
-  return after.equals(before) ? undefined : after;
+  // Re-encode for the comparison, because decryption changes the order of the fields.
+  return { facts: facts.equals(encodeFacts(session)) ? undefined : facts };
+}
+
+function namesPrivate({ setPrivate, removePrivate }: UpdateSessionRequest): boolean {
+  return (setPrivate?.size ?? 0) + (removePrivate?.length ?? 0) > 0;
 }
 
 function effectOf(request: UpdateSessionRequest): string[] {
@@ -149,6 +175,15 @@ function effectOf(request: UpdateSessionRequest): string[] {
     ...[...request.remove].sort(),
     String(request.expectedVersion ?? ""),
     String(request.invalidateCaches),
+    // Add nothing without private attributes, so that an older instance computes the same digest.
+    ...(namesPrivate(request)
+      ? [
+          JSON.stringify([
+            [...sortedAttributes(request.setPrivate ?? new Map())],
+            request.removePrivate?.toSorted(),
+          ]),
+        ]
+      : []),
   ];
 }
 
@@ -160,7 +195,11 @@ function respond(
   switch (result.kind) {
     case "updated":
       if (request.invalidateCaches) environment.counters.countEvents(1);
-      return { session: sessionOf(result.record), revision: toWireRevision(result.revision) };
+      return {
+        session: sessionOf(result.record),
+        revision: toWireRevision(result.revision),
+        privateApplied: namesPrivate(request),
+      };
     case "not-found":
       throw sessionNotFound(request.sessionId);
     case "not-live":

@@ -26,6 +26,8 @@ export interface CreateCommand extends Audited {
   readonly policy: SessionPolicy;
   readonly checked: StatedFacts;
   readonly facts: Buffer;
+  /** The encoded private attributes, or undefined if there are none. */
+  readonly privateFacts?: Buffer | undefined;
   /** SHA-256 of the token, lower-case hex. */
   readonly tokenDigest: string;
   /**

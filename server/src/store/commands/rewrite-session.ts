@@ -9,6 +9,8 @@ export interface RewriteCommand {
   /** The session version at which the data was read. */
   readonly expectedVersion: number;
   readonly facts: Buffer;
+  /** Undefined to leave the private attributes as they are. */
+  readonly privateFacts?: Buffer | undefined;
   readonly history: readonly EarlierFacts[];
 }
 

@@ -29,6 +29,11 @@ export interface SessionRecord {
    * `ReadOptions.history` is set.
    */
   readonly history?: readonly EarlierFacts[];
+  /**
+   * The encoded private attributes, if the session has any. Only a read with
+   * `ReadOptions.privateFacts` returns them.
+   */
+  readonly privateFacts?: Buffer | undefined;
 }
 
 /** An earlier version of the session data, which an update replaced. */
@@ -37,6 +42,7 @@ export type EarlierFacts = Pick<SessionRecord, "version" | "updatedAtMs" | "fact
 /** The parts of a record that are read only on demand. */
 export interface ReadOptions {
   readonly history?: boolean;
+  readonly privateFacts?: boolean;
   /** If false, encrypted attributes are not decrypted, so the read needs no key. @default true */
   readonly decrypt?: boolean;
 }

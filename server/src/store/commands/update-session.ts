@@ -8,6 +8,11 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly sessionId: string;
   /** The new session data, or undefined if it is unchanged and need not be written. */
   readonly facts: Buffer | undefined;
+  /**
+   * The new private attributes: empty to delete them, and undefined to leave them. They are written
+   * only together with `facts`.
+   */
+  readonly privateFacts?: Buffer | undefined;
   /** The session version on which the new data is based. */
   readonly expectedVersion: number;
   /** The number of earlier versions that the record retains after a change. @default 0 */

@@ -317,6 +317,7 @@ function newRecord(
     indexedFrom: 0,
     absoluteDeadlineMs: nowMs + policy.absoluteTimeoutMs,
     facts: command.facts,
+    privateFacts: command.privateFacts,
     history: [],
     checked: dateFacts(command.checked, nowMs),
     lastSeenAtMs: nowMs - (command.imported?.unusedMs ?? 0),

@@ -7,7 +7,11 @@ import { isForeign } from "./partition/memory-record.js";
 export function readSession(
   partition: MemoryPartition,
   sessionId: string,
-  { precondition, history }: ReadOptions & { readonly precondition: Precondition | undefined },
+  {
+    precondition,
+    history,
+    privateFacts,
+  }: ReadOptions & { readonly precondition: Precondition | undefined },
 ): SessionRecord | undefined {
   const record = partition.records.get(sessionId);
   return record === undefined || isForeign(record, precondition)
@@ -15,5 +19,6 @@ export function readSession(
     : {
         ...partition.show(record, partition.now()),
         ...(history === true && { history: record.history }),
+        ...(privateFacts === true && { privateFacts: record.privateFacts }),
       };
 }

@@ -6,6 +6,7 @@ export function rewriteSession(partition: MemoryPartition, command: RewriteComma
   const record = partition.records.get(command.sessionId);
   if (record?.version !== command.expectedVersion) return "overtaken";
   record.facts = command.facts;
+  record.privateFacts = command.privateFacts ?? record.privateFacts;
   record.history = command.history;
   return "rewritten";
 }

@@ -42,6 +42,8 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   const { historyVersions = 0 } = command;
   record.history = [{ version, updatedAtMs, facts }, ...history].slice(0, historyVersions);
   record.facts = command.facts;
+  const { privateFacts = record.privateFacts } = command;
+  record.privateFacts = privateFacts?.length === 0 ? undefined : privateFacts;
   record.version += 1;
   record.updatedAtMs = nowMs;
   partition.requests.remember(command.request, { kind: "update", revision }, nowMs);

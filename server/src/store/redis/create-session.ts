@@ -22,6 +22,7 @@ export async function createSession(
       attempt: "create a session",
       command: encodeCreate(command, link.auditLength, progress),
       facts: command.facts,
+      privateFacts: command.privateFacts,
     });
     return decodeStep(reply, command);
   }, isAwaited);

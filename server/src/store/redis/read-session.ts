@@ -11,17 +11,25 @@ import { ReplyList, toBytes } from "./reply/reply.js";
 export async function readSession(
   link: RedisLink,
   sessionId: string,
-  { precondition, history }: ReadOptions & { readonly precondition: Precondition | undefined },
+  {
+    precondition,
+    history,
+    privateFacts,
+  }: ReadOptions & { readonly precondition: Precondition | undefined },
 ): Promise<SessionRecord | undefined> {
   const partition = partitionOf(sessionId);
   const reply = await link.run("read_session", {
     partition,
     attempt: "read a session",
     keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
-    args: [JSON.stringify({ ...encodePrecondition(precondition), history })],
+    args: [JSON.stringify({ ...encodePrecondition(precondition), history, private: privateFacts })],
   });
   if (reply === null) return undefined;
-  if (history !== true) return decodeRecord(sessionId, toBytes(reply));
+  if (history !== true && privateFacts !== true) return decodeRecord(sessionId, toBytes(reply));
   const list = new ReplyList(reply);
-  return { ...decodeRecord(sessionId, list.bytes(0)), history: unpackHistory(list.bytes(1)) };
+  return {
+    ...decodeRecord(sessionId, list.bytes(0)),
+    ...(history === true && { history: unpackHistory(list.bytes(1)) }),
+    ...(list.bytes(2).length > 0 && { privateFacts: list.bytes(2) }),
+  };
 }

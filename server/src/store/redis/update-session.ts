@@ -25,6 +25,7 @@ export async function updateSession(
       history: command.historyVersions ?? 0,
     },
     facts: command.facts,
+    privateFacts: command.privateFacts,
   });
   const status = reply.text(0);
   switch (status) {

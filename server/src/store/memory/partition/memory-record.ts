@@ -31,6 +31,7 @@ export interface MemoryRecord {
    */
   indexedFrom: number;
   facts: Buffer;
+  privateFacts: Buffer | undefined;
   /** Earlier versions of the session data, newest first. */
   history: readonly EarlierFacts[];
   checked: CheckedFacts;

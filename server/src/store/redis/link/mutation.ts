@@ -22,11 +22,13 @@ interface Mutation {
    */
   readonly command: object;
   readonly facts?: Buffer | undefined;
+  /** Sent after `facts`, and only together with them. */
+  readonly privateFacts?: Buffer | undefined;
 }
 
 /** Runs a script that appends to the log of its partition. */
 export async function mutate(link: RedisLink, mutation: Mutation): Promise<ReplyList> {
-  const { script, attempt, partition, keys, command, facts } = mutation;
+  const { script, attempt, partition, keys, command, facts, privateFacts } = mutation;
   const reply = await link.run(script, {
     partition,
     attempt,
@@ -34,7 +36,7 @@ export async function mutate(link: RedisLink, mutation: Mutation): Promise<Reply
     args: [
       ...link.logArguments,
       JSON.stringify(Array.isArray(command) ? command : { partition, ...command }),
-      ...(facts === undefined ? [] : [facts]),
+      ...(facts === undefined ? [] : [facts, ...(privateFacts ? [privateFacts] : [])]),
     ],
   });
   return new ReplyList(reply);

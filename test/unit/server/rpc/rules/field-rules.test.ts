@@ -6,7 +6,6 @@ import {
   type RuleTable,
 } from "#server/rpc/rules/field-rules.js";
 import {
-  attributesFit,
   BATCH_RULES,
   GET_RULES,
   LIST_RULES,
@@ -166,10 +165,6 @@ describe("the error for an invalid field", () => {
     ],
     [{ amr: ["a b"] }, "from [A-Za-z0-9_.:-]; correct the request before retrying"],
     [{ retrySecret: Buffer.alloc(1) }, "empty or exactly 32 bytes, but it has 1 byte; correct"],
-    [
-      { attributes },
-      "8192 bytes of keys and values in total, but it has 1 attribute and 8193 bytes",
-    ],
     [{ attributes: new Map([["k".repeat(129), ""]]) }, "but one key has 129 bytes; rename"],
   ])("reports what was found and what to do (%#)", (fields, expected) => {
     expect(errorOf(timed.create, createRequest(fields))).toContain(expected);
@@ -315,21 +310,11 @@ describe("authentication methods", () => {
 });
 
 describe("attributes", () => {
-  it("are limited to exactly 8192 bytes of keys and values together (S-13)", () => {
-    expect(attributesFit(new Map([["k".repeat(128), "v".repeat(8064)]]))).toBe(true);
-    expect(attributesFit(new Map([["k".repeat(128), "v".repeat(8065)]]))).toBe(false);
-  });
-
-  it("are at most 64, under keys of 1 to 128 bytes", () => {
-    function many(count: number) {
-      return new Map(Array.from({ length: count }, (_, index) => [`k${index}`, ""]));
-    }
+  it("have keys of 1 to 128 bytes", () => {
     function at(attributes: Map<string, string>) {
       return brokenRule(timed.create, createRequest({ attributes }))?.field;
     }
 
-    expect(at(many(64))).toBeUndefined();
-    expect(at(many(65))).toBe("attributes");
     expect(at(new Map([["", "v"]]))).toBe("attributes");
     expect(at(new Map([["k".repeat(129), "v"]]))).toBe("attributes");
     expect(at(new Map([["__proto__", "v"]]))).toBeUndefined();

@@ -1,0 +1,104 @@
+import { ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, DEFAULT_POLICY } from "../../session/policy.js";
+import { refuseDeniedNames } from "../rules/attribute-names.js";
+import { invalidField, utf8Bytes } from "../rules/field-rules.js";
+import { policyNameOf, type SessionEnvironment } from "./session-environment.js";
+
+/*
+ * Applies a request's changes to attributes, under the current limits of the session's policy.
+ *
+ * A session can be above a limit, because the limit was lowered or a login changed its policy. A
+ * change is therefore refused only if it also increases the quantity that is above the limit.
+ */
+
+type Attributes = ReadonlyMap<string, string>;
+
+/** A requested change to the attributes, or to the private attributes, of one session. */
+interface Change {
+  /** The session's policy. If it is no longer configured, the default limits apply. */
+  readonly policy: string;
+  /** The request field that holds `set`. */
+  readonly field: string;
+  /** The stored or inherited attributes, if any. */
+  readonly before?: Attributes;
+  readonly set: Attributes | undefined;
+  readonly remove?: readonly string[] | undefined;
+}
+
+/** The limits on one kind of attributes. */
+interface Limits {
+  readonly count: number;
+  readonly bytes: number;
+  /** The policy key that sets `bytes`. */
+  readonly bytesKey: string;
+}
+
+/** Returns the attributes after the change, or throws if they break a rule. */
+export function changeAttributes(
+  { policies, deniedAttributes }: SessionEnvironment,
+  change: Change,
+): Map<string, string> {
+  const policy = policies.get(policyNameOf(change.policy)) ?? DEFAULT_POLICY;
+  const after = apply(change, {
+    count: policy.maxAttributes,
+    bytes: policy.maxAttributeBytes,
+    bytesKey: "max_attribute_bytes",
+  });
+  if (change.set !== undefined && !(policy.allowSecretNames && deniedAttributes.isBuiltIn)) {
+    refuseDeniedNames(change.field, change.set, deniedAttributes);
+  }
+  return after;
+}
+
+/** Returns the private attributes after the change, or throws if they break a rule. */
+export function changePrivateAttributes(
+  { policies }: SessionEnvironment,
+  change: Change,
+): Map<string, string> {
+  const policy = policies.get(policyNameOf(change.policy)) ?? DEFAULT_POLICY;
+  const bytesKey = "max_private_attribute_bytes";
+  if (policy.maxPrivateAttributeBytes === 0 && (change.set?.size ?? 0) > 0) {
+    throw invalidField(
+      change.field,
+      "empty while private attributes are disabled",
+      `it is not; once every authority instance supports them, set ${settingOf(change, bytesKey)}` +
+        " in the authority's configuration, for example to 8192",
+    );
+  }
+  return apply(change, {
+    count: policy.maxAttributes,
+    bytes: policy.maxPrivateAttributeBytes,
+    bytesKey,
+  });
+}
+
+function apply(change: Change, limits: Limits): Map<string, string> {
+  const { before = new Map<string, string>(), set = [], remove = [] } = change;
+  const after = new Map(before);
+  for (const key of remove) after.delete(key);
+  for (const [key, value] of set) after.set(key, value);
+  const bytes = bytesOf(after);
+  const isTooLarge = bytes > limits.bytes && bytes > bytesOf(before);
+  if (!isTooLarge && after.size <= Math.max(limits.count, before.size)) return after;
+
+  const [key, max] = isTooLarge
+    ? [limits.bytesKey, ATTRIBUTE_BYTES_MAX]
+    : ["max_attributes", ATTRIBUTES_MAX];
+  const count = after.size === 1 ? "1 attribute" : `${after.size} attributes`;
+  throw invalidField(
+    change.field,
+    `small enough to keep the session within ${limits.count} attributes and ${limits.bytes} ` +
+      "bytes of keys and values in total",
+    `the session would have ${count} and ${bytes} bytes; remove or shorten attributes, or raise ` +
+      `${settingOf(change, key)} (at most ${max}) in the authority's configuration`,
+  );
+}
+
+function settingOf({ policy }: Change, key: string): string {
+  return `policies.${policyNameOf(policy)}.${key}`;
+}
+
+function bytesOf(attributes: Attributes): number {
+  let bytes = 0;
+  for (const [key, value] of attributes) bytes += utf8Bytes(key) + utf8Bytes(value);
+  return bytes;
+}
