@@ -63,9 +63,14 @@ export const ARROWS = {
       ...["rpc/wire", "rpc/admission"],
     ],
     "rpc/probes": ["base", "rpc/wire", "rpc/admission"],
+    "rpc/provider": [
+      ...["base", "session", "store", "store/commands", "codec"],
+      ...["rpc/wire", "rpc/rules", "rpc/admission", "rpc/calls"],
+    ],
     "rpc/session": [
       ...["base", "session", "session/rules", "store", "store/commands", "watch/tail", "callers"],
       ...["backpressure", "codec", "rpc/wire", "rpc/rules", "rpc/admission", "rpc/calls"],
+      "rpc/provider",
     ],
     "rpc/migration": [
       "session",
@@ -74,6 +79,7 @@ export const ARROWS = {
       "rpc/wire",
       "rpc/rules",
       "rpc/calls",
+      "rpc/provider",
       "rpc/session",
     ],
     "rpc/revocation": [
@@ -130,6 +136,7 @@ export const ARROWS = {
     ],
     web: ["base", "options", "validating", "mutating", "following", "."],
     "express-session": ["base", "options", ".", "web"],
-    adapters: ["base", "options", ".", "web", "express-session"],
+    oidc: ["base", "options", "mutating", "."],
+    adapters: ["base", "options", ".", "web", "express-session", "oidc"],
   },
 };
