@@ -12,6 +12,7 @@ import { describeArchive } from "./cases/export-archive.js";
 import { describeFind } from "./cases/find-sessions.js";
 import { describeFollow } from "./cases/follow-session.js";
 import { describeHasRequest } from "./cases/has-request.js";
+import { describeProviderIndex } from "./cases/index-provider.js";
 import { describeTickets } from "./cases/keep-ticket.js";
 import { describeLargeIndex } from "./cases/large-index.js";
 import { describeList } from "./cases/list-sessions.js";
@@ -66,6 +67,7 @@ export function describeSessionStore(
     describeReplace(test);
     describeRecover(test);
     describeTickets(test);
+    describeProviderIndex(test);
     describeRevoke(test);
     describeRevokeScope(test);
     describeRevokeDevice(test);

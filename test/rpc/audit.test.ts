@@ -29,6 +29,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { exchange, importOne, logOut } from "../../fixtures/migration.js";
 import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";
+import { claims, revokeProvider } from "./provider-calls.js";
 
 const METHODS = {
   ...SessionServiceService,
@@ -76,6 +77,11 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   },
   revokeSubjectSessions: (api, tenantId) => api.revokeSubject({ tenantId }),
   revokeTenantSessions: (api, tenantId) => api.revokeTenant({ tenantId }),
+  revokeProviderSessions: async (api, tenantId) => {
+    const provider = claims({ subject: "alice" });
+    await api.create({ tenantId, provider });
+    await revokeProvider(api, provider, tenantId);
+  },
   recoverSession: async (api, tenantId) => {
     const { recoveryToken } = await api.create({ tenantId, policy: "brief" });
     aheadMs += 1_000;

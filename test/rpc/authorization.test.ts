@@ -23,6 +23,7 @@ import {
   RevocationReason,
   RevocationServiceService,
   RevokeAllSessionsRequest,
+  RevokeProviderSessionsRequest,
   RevokeSessionRequest,
   RevokeSessionResponse,
   RevokeSubjectSessionsRequest,
@@ -56,6 +57,7 @@ import {
 } from "../../fixtures/callers.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { readFailure } from "../../fixtures/session-api.js";
+import { claims } from "./provider-calls.js";
 
 // S-27 and S-28: every method × (five roles and no caller) × (own tenant, foreign tenant), each
 // cell as a call on a real connection, all of them expected from the one table.
@@ -425,6 +427,7 @@ function expectNothing(method: MethodName, { code, reason, bytes }: Answer): voi
     case "reportRefusals":
     case "listSessions":
     case "revokeSubjectSessions":
+    case "revokeProviderSessions":
     case "revokeTenantSessions":
     case "watchRevocations":
     case "syncRevocations":
@@ -478,6 +481,10 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
       ...revocation,
       tenantId: tenant,
       clientId: "nobody",
+    }),
+    revokeProviderSessions: RevokeProviderSessionsRequest.create({
+      tenantId: tenant,
+      logout: claims({ subject }),
     }),
     recoverSession: RecoverSessionRequest.create({
       recoveryToken: recoveryTokens.get(tenant) ?? "",

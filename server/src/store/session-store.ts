@@ -1,6 +1,7 @@
 import type { ValidationOutcome } from "../session/outcome.js";
 import type { CreateCommand, CreateResult } from "./commands/create-session.js";
 import type { FindQuery, FindStep } from "./commands/find-sessions.js";
+import type { ProviderIndexCommand, ProviderIndexResult } from "./commands/index-provider.js";
 import type { ImportMappingCommand } from "./commands/keep-ticket.js";
 import type { ListPage, ListQuery } from "./commands/list-sessions.js";
 import type { Precondition } from "./commands/precondition.js";
@@ -70,6 +71,8 @@ export interface SessionStore {
    * void, or undefined if it does not exist. A mapping's value never changes until it expires.
    */
   keepTicket(command: ImportMappingCommand): Promise<string | undefined>;
+  /** Runs one step on the index of the sessions that an OpenID Connect logout ends. */
+  indexProvider(command: ProviderIndexCommand): Promise<ProviderIndexResult>;
   /** Reads one page of a subject's live sessions, oldest first. */
   list(query: ListQuery): Promise<ListPage>;
   /**

@@ -141,6 +141,13 @@ export const RPC_METHODS: MethodTable = {
   },
   // One script in each of 16 partitions.
   revokeTenantSessions: { roles: ["admin"], tenants: "field", shed: "revoke", weight: 16 },
+  // Two steps on each of two indexes, then one script per session.
+  revokeProviderSessions: {
+    roles: ["revoker", "admin"],
+    tenants: "field",
+    shed: "revoke",
+    weight: 4,
+  },
   recoverSession: { roles: ["issuer"], tenants: "record", shed: "create", weight: 1 },
   // Import mappings are read and written by scripts of their own.
   importSessions: {

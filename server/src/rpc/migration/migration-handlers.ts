@@ -10,8 +10,7 @@ import { timedRules } from "../rules/session-rules.js";
 import type { SessionEnvironment } from "../session/session-environment.js";
 import type { MigrationMethod } from "../session/session-service.js";
 import { toRpcStatus } from "../wire/status.js";
-import { exchangeSession } from "./exchange-session.js";
-import { importSession } from "./import-sessions.js";
+import { exchangeAndIndex, importAndIndex } from "./index-imported.js";
 import { revokeImportedSession } from "./revoke-imported-session.js";
 
 /** Creates the `SessionService` handlers for migrating sessions from another store. */
@@ -28,11 +27,11 @@ export function createMigrationHandlers(
     importSessions: unary(calls, async (request, context) => {
       enforceRules(IMPORT_RULES, request);
       const call = { environment: traced(environment), rules, request, context };
-      const results = request.items.map((item) => importSession(call, item).catch(failed));
+      const results = request.items.map((item) => importAndIndex(call, item).catch(failed));
       return { results: await Promise.all(results) };
     }),
     exchangeSession: unary(calls, (request, context) =>
-      exchangeSession(traced(environment), request, context),
+      exchangeAndIndex(traced(environment), request, context),
     ),
     revokeImportedSession: unary(calls, (request, context) =>
       revokeImportedSession(traced(environment), request, context),

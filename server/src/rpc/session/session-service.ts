@@ -1,6 +1,10 @@
 import {
   type BatchValidateSessionsRequest,
   BatchValidateSessionsResponse,
+  type CreateSessionRequest,
+  type CreateSessionResponse,
+  type RotateSessionRequest,
+  type RotateSessionResponse,
   type SessionServiceServer,
   SessionServiceService,
   type ValidateSessionRequest,
@@ -8,11 +12,14 @@ import {
 } from "@coatcheck/proto";
 import type { handleUnaryCall } from "@grpc/grpc-js";
 
+import type { CallContext } from "../calls/call-context.js";
 import type { CallEnvironment } from "../calls/call-environment.js";
 import { explain } from "../calls/explain.js";
 import { traced } from "../calls/traced.js";
 import { unary } from "../calls/unary.js";
-import { enforceRules } from "../rules/field-rules.js";
+import { tenantOfRotation, withProviderLogin } from "../provider/provider-login.js";
+import { revokeProviderSessions } from "../provider/revoke-provider-sessions.js";
+import { enforceRules, type RuleTable } from "../rules/field-rules.js";
 import { timedRules } from "../rules/session-rules.js";
 import { revokeTenantRules } from "../rules/termination-rules.js";
 import { batchValidateSessions } from "./batch-validate-sessions.js";
@@ -82,7 +89,7 @@ export function createSessionService(
   return {
     createSession: unary(calls, async (request, context) => {
       enforceRules(rules.create, request);
-      return await createSession(traced(environment), request, context);
+      return await create(traced(environment), request, context);
     }),
     validateSession: unary(calls, (request, context) =>
       validateSession(traced(environment), request, context),
@@ -112,7 +119,7 @@ export function createSessionService(
       updateSession(traced(environment), request, context),
     ),
     rotateSession: unary(calls, (request, context) =>
-      rotateSession(traced(environment), rules.rotate, { request, context }),
+      rotate(traced(environment), rules.rotate, { request, context }),
     ),
     revokeSession: unary(calls, (request, context) =>
       revokeSession(traced(environment), request, context),
@@ -124,8 +131,41 @@ export function createSessionService(
       enforceRules(tenantRules, request);
       return await revokeTenantSessions(traced(environment), request, context);
     }),
+    revokeProviderSessions: unary(calls, (request, context) =>
+      revokeProviderSessions(traced(environment), request, context),
+    ),
     recoverSession: unary(calls, (request, context) =>
       recoverSession(traced(environment), request, context),
     ),
   };
+}
+
+/** Creates a session, and indexes it if the request has a provider login. */
+function create(
+  environment: SessionEnvironment,
+  request: CreateSessionRequest,
+  context: CallContext,
+): Promise<CreateSessionResponse> {
+  const { tenantId, provider } = request;
+  if (provider === undefined) return createSession(environment, request, context);
+  return withProviderLogin(environment, { tenantId, provider, context }, () =>
+    createSession(environment, request, context),
+  );
+}
+
+/** Rotates a token, and indexes the resulting session if the request has a provider login. */
+async function rotate(
+  environment: SessionEnvironment,
+  rules: RuleTable<RotateSessionRequest>,
+  call: { readonly request: RotateSessionRequest; readonly context: CallContext },
+): Promise<RotateSessionResponse> {
+  const { request, context } = call;
+  const { provider } = request;
+  if (provider === undefined) return await rotateSession(environment, rules, call);
+  enforceRules(rules, request);
+  return await withProviderLogin(
+    environment,
+    { tenantId: await tenantOfRotation(environment, request, context), provider, context },
+    () => rotateSession(environment, rules, call),
+  );
 }

@@ -97,6 +97,7 @@ const CODES: Readonly<Record<ErrorReasonName, GrpcCode>> = {
   NOT_STARTED: GrpcCode.DEADLINE_EXCEEDED,
   TENANT_LIMIT_REACHED: GrpcCode.RESOURCE_EXHAUSTED,
   SESSION_STILL_LIVE: GrpcCode.FAILED_PRECONDITION,
+  PROVIDER_LOGGED_OUT: GrpcCode.FAILED_PRECONDITION,
 };
 
 /** The error for a call that was not processed because it was cancelled or had expired. */

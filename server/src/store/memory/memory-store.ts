@@ -22,6 +22,7 @@ import { type CreateProgress, createSession } from "./create-session.js";
 import { exportArchive } from "./export-archive.js";
 import { findSessions } from "./find-sessions.js";
 import { hasRequest } from "./has-request.js";
+import { indexProvider } from "./index-provider.js";
 import { keepTicket } from "./keep-ticket.js";
 import { listSessions } from "./list-sessions.js";
 import { measurePartition } from "./measure-partition.js";
@@ -247,6 +248,8 @@ class ProcessStore implements MemoryStore {
         ),
       hasRequest: (partition, key) => this.#answer(() => hasRequest(this.#at(partition), key)),
       keepTicket: (command) => this.#answer(() => keepTicket(this.#at(command.partition), command)),
+      indexProvider: (command) =>
+        this.#answer(() => indexProvider(this.#at(command.partition), command)),
       list: (query) => this.#answer(() => listSessions(this.#ofSubject(query), query)),
       find: (query) => this.#answer(() => findSessions(this.#at(query.partition), query)),
       update: (command) => this.#answer(() => updateSession(this.#of(command.sessionId), command)),

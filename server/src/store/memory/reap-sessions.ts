@@ -22,6 +22,8 @@ export function reapSessions(partition: MemoryPartition, limit: number): number 
   }
   partition.requests.forgetExpired(nowMs);
   partition.importMappings.forgetExpired(nowMs, limit);
+  partition.providerLogins.forgetExpired(nowMs, limit);
+  partition.providerLogouts.forgetExpired(nowMs, limit);
   const expired = partition.audit.trim(nowMs, limit);
   partition.cutoffs.dropSetBefore(nowMs - partition.lifeMaxMs);
   return Math.max(looked, expired);

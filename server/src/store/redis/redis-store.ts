@@ -23,6 +23,7 @@ import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
 import { findSessions } from "./find-sessions.js";
 import { hasRequest } from "./has-request.js";
+import { indexProvider } from "./index-provider.js";
 import { keepTicket } from "./keep-ticket.js";
 import { createPlainClient } from "./link/connection.js";
 import { failureReason } from "./link/failure-reason.js";
@@ -300,6 +301,8 @@ class RedisStore implements Store {
         readSession(link, sessionId, { ...options, precondition }),
       hasRequest: (partition, key) => hasRequest(revocations, partition, key),
       keepTicket: (command) => keepTicket(link, command),
+      indexProvider: (command) =>
+        indexProvider(command.step === "logout" ? revocations : link, command),
       list: (query) => listSessions(link, query),
       find: (query) => findSessions(link, query),
       update: (command) => updateSession(link, command),

@@ -10,6 +10,7 @@ import { MemoryArchive } from "../trail/memory-archive.js";
 import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "../trail/memory-audit.js";
 import { CutoffTable } from "./cutoff-table.js";
 import type { HeldIncident } from "./held-incident.js";
+import { ExpiringMap } from "./expiring-map.js";
 import { IdempotencyRecords } from "./idempotency-records.js";
 import { ImportMappings } from "./import-mappings.js";
 import { MemoryLog, type NewEvent } from "./memory-log.js";
@@ -74,6 +75,10 @@ export class MemoryPartition {
   readonly requests: IdempotencyRecords;
   readonly cutoffs = new CutoffTable();
   readonly importMappings = new ImportMappings();
+  /** For each provider index, the provider's time of each session's login, by session id. */
+  readonly providerLogins = new ExpiringMap<Map<string, number>>();
+  /** For each provider index, the provider's time of the latest logout. */
+  readonly providerLogouts = new ExpiringMap<number>();
   readonly records = new Map<string, MemoryRecord>();
   readonly queue = new ReapQueue();
   readonly counts = new TenantCounts();

@@ -30,6 +30,7 @@ export const SCRIPT_NAMES = [
   "export_audit",
   "find_sessions",
   "has_request",
+  "index_provider",
   "keep_ticket",
   "list_sessions",
   "measure_partition",

@@ -1,0 +1,53 @@
+import {
+  type ExchangeSessionRequest,
+  type ExchangeSessionResponse,
+  type ForeignSession,
+  ImportOutcome,
+  type ImportResult,
+} from "@coatcheck/proto";
+
+import { sessionOf } from "../../codec/session-codec.js";
+import { afterFirstEffect } from "../../store/after-first-effect.js";
+import type { CallContext } from "../calls/call-context.js";
+import { admitLogin, indexSession } from "../provider/provider-login.js";
+import { refuse } from "../session/requested-rotation.js";
+import type { SessionEnvironment } from "../session/session-environment.js";
+import { exchangeSession } from "./exchange-session.js";
+import { importSession } from "./import-sessions.js";
+
+/**
+ * Imports a session, and indexes it if it has a provider login. If a logout covers that login, the
+ * session is imported and then revoked, so that no later import can revive it.
+ */
+export async function importAndIndex(
+  call: Parameters<typeof importSession>[0],
+  item: ForeignSession,
+): Promise<ImportResult> {
+  const { environment, request, context } = call;
+  const provider = item.session?.provider;
+  if (provider === undefined || request.dryRun) return await importSession(call, item);
+  await admitLogin(environment, { tenantId: request.tenantId, provider });
+  const result = await importSession(call, item);
+  if (result.outcome !== ImportOutcome.IMPORTED && result.outcome !== ImportOutcome.PRESENT) {
+    return result;
+  }
+  const record = await afterFirstEffect(
+    environment.store.read(result.sessionId, undefined, { decrypt: false }),
+  );
+  const isLive = await indexSession(environment, record && sessionOf(record), context);
+  return isLive ? result : { ...result, outcome: ImportOutcome.ENDED, shortened: false };
+}
+
+/**
+ * Exchanges an old session id for a token. It indexes the session again, because the import may
+ * have stopped before that step.
+ */
+export async function exchangeAndIndex(
+  environment: SessionEnvironment,
+  request: ExchangeSessionRequest,
+  context: CallContext,
+): Promise<ExchangeSessionResponse> {
+  const response = await exchangeSession(environment, request, context);
+  const isLive = await indexSession(environment, response.rotation?.session, context);
+  return isLive ? response : { ...response, rotation: refuse("revoked", undefined) };
+}

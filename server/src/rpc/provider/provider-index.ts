@@ -1,0 +1,59 @@
+import type { ProviderLogin } from "@coatcheck/proto";
+
+import { floorMillis } from "../../codec/convert.js";
+import type { RevocationReason } from "../../session/outcome.js";
+import { hashParts, keyDigest, PARTITION_COUNT } from "../../session/partition.js";
+import type { ProviderIndex } from "../../store/commands/index-provider.js";
+import type { SessionStore } from "../../store/session-store.js";
+import type { RateLimits } from "../admission/rate-limits.js";
+
+/*
+ * Maps the claims of OpenID Connect logins and logouts to provider indexes.
+ *
+ * Logins without a `sid` have an index of their own. A logout with both `sid` and `sub` cannot tell
+ * which of them it means, so it ends them all, but spares the subject's logins with another `sid`.
+ *
+ *   index         contains logins with    is read by logouts with
+ *   sid           sid                     sid
+ *   sub           sid and sub             sub only
+ *   sub-only      sub only                sub
+ */
+
+/** The dependencies of provider logins and logouts. */
+export interface ProviderEnvironment {
+  readonly store: SessionStore;
+  readonly rates: RateLimits;
+  readonly counters: {
+    countEvents(events: number): void;
+    countEnded(reason: RevocationReason, sessions: number): void;
+  };
+}
+
+/** Returns the indexes that a login's session belongs in. */
+export function indexesOfLogin(tenantId: string, login: ProviderLogin): ProviderIndex[] {
+  return indexes(tenantId, login, login.sessionId === "" ? ["sub-only"] : ["sid", "sub"]);
+}
+
+/** Returns the indexes whose sessions a logout ends. */
+export function indexesOfLogout(tenantId: string, logout: ProviderLogin): ProviderIndex[] {
+  return indexes(tenantId, logout, [logout.sessionId === "" ? "sub" : "sid", "sub-only"]);
+}
+
+/** Returns the `iat` claim in ms. The request rules require it. */
+export function issuedAtMsOf({ issuedAt }: ProviderLogin): number {
+  return issuedAt === undefined ? 0 : floorMillis(issuedAt);
+}
+
+function indexes(
+  tenantId: string,
+  { issuer, clientId, subject, sessionId }: ProviderLogin,
+  kinds: readonly ("sid" | "sub" | "sub-only")[],
+): ProviderIndex[] {
+  return kinds.flatMap((kind) => {
+    const claim = kind === "sid" ? sessionId : subject;
+    if (claim === "") return [];
+    const parts = [tenantId, issuer, clientId, claim];
+    const partition = hashParts(...parts).readUInt8() % PARTITION_COUNT;
+    return [{ partition, key: keyDigest(kind, ...parts) }];
+  });
+}

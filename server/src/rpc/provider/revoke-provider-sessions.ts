@@ -1,0 +1,110 @@
+import {
+  ProviderLogin,
+  type RevokeProviderSessionsRequest,
+  type RevokeProviderSessionsResponse,
+} from "@coatcheck/proto";
+
+import { randomBase62 } from "../../base/random.js";
+import { toWireRevision } from "../../codec/convert.js";
+import { partitionOf } from "../../session/partition.js";
+import type { Revision } from "../../session/revision.js";
+import { afterFirstEffect } from "../../store/after-first-effect.js";
+import type { ProviderIndex } from "../../store/commands/index-provider.js";
+import type { CallContext } from "../calls/call-context.js";
+import { enforceRules } from "../rules/field-rules.js";
+import { causeOf } from "../wire/revocation-cause.js";
+import { LOGOUT_RULES } from "./logout-rules.js";
+import { indexesOfLogout, issuedAtMsOf, type ProviderEnvironment } from "./provider-index.js";
+
+/** How long a logout refuses logins whose ID token was issued before it. */
+const LOGOUT_KEPT_MS = 3_600_000;
+
+/** One RevokeProviderSessions call. */
+interface Logout {
+  readonly environment: ProviderEnvironment;
+  readonly request: RevokeProviderSessionsRequest;
+  readonly context: CallContext;
+  readonly issuedAtMs: number;
+  /** The revision of each matching session's revocation, by session id. */
+  readonly revoked: Map<string, Revision>;
+}
+
+/**
+ * Records a provider's logout and revokes the matching sessions one by one. They stay in the index,
+ * so a retry completes a call that stopped halfway, and returns the same sessions.
+ */
+export async function revokeProviderSessions(
+  environment: ProviderEnvironment,
+  request: RevokeProviderSessionsRequest,
+  context: CallContext,
+): Promise<RevokeProviderSessionsResponse> {
+  enforceRules(LOGOUT_RULES, request);
+  const { tenantId, logout: claims = ProviderLogin.create() } = request;
+  const indexes = indexesOfLogout(tenantId, claims);
+  const revoked = new Map<string, Revision>();
+  const logout = { environment, request, context, issuedAtMs: issuedAtMsOf(claims), revoked };
+  // A logout that matches nothing still takes memory, even if Redis is full.
+  if (await matchesNothing(logout, indexes)) {
+    await environment.rates.admitEmptyRevocation(context.callerKey);
+  }
+  await afterFirstEffect(completeAll(indexes.map((index) => applyTo(logout, index))));
+  return {
+    sessions: [...revoked].map(([sessionId, at]) => ({ sessionId, revision: toWireRevision(at) })),
+  };
+}
+
+async function matchesNothing(
+  { environment, issuedAtMs }: Logout,
+  indexes: readonly ProviderIndex[],
+): Promise<boolean> {
+  const read = await Promise.allSettled(
+    indexes.map((index) =>
+      environment.store.indexProvider({ ...index, step: "logout", issuedAtMs, keepMs: 0 }),
+    ),
+  );
+  return read.every((one) => one.status === "fulfilled" && one.value.sessionIds.length === 0);
+}
+
+async function applyTo(logout: Logout, index: ProviderIndex): Promise<void> {
+  const { store } = logout.environment;
+  const step = { step: "logout", issuedAtMs: logout.issuedAtMs, keepMs: LOGOUT_KEPT_MS } as const;
+  const { sessionIds } = await store.indexProvider({ ...index, ...step });
+  await completeAll(
+    [...new Set(sessionIds.map(partitionOf))].map(async (partition) => {
+      for (const sessionId of sessionIds.filter((id) => partitionOf(id) === partition)) {
+        if (await revoke(logout, sessionId)) continue;
+        // Otherwise every replay of the logout would append another event for this session.
+        await store.indexProvider({ ...index, step: "remove", sessionIds: [sessionId] });
+      }
+    }),
+  );
+}
+
+/** Revokes one session. If its record is gone, it notifies the caches (R1) and returns false. */
+async function revoke(
+  { environment: { store, counters }, request, context, revoked }: Logout,
+  sessionId: string,
+): Promise<boolean> {
+  const cause = causeOf(request);
+  const result = await store.revoke({
+    sessionId,
+    presentedDigest: undefined,
+    precondition: { tenantIds: [request.tenantId] },
+    cause,
+    tellsCaches: true,
+    request: undefined,
+    eventId: randomBase62(22),
+    audit: context.origin,
+  });
+  if (result.kind === "revoked" || result.kind === "told") counters.countEvents(1);
+  if (result.kind === "revoked") counters.countEnded(cause.reason, 1);
+  if (result.kind !== "revoked" && result.kind !== "already-revoked") return false;
+  revoked.set(result.recoveredAs ?? sessionId, result.revision);
+  return true;
+}
+
+/** Rejects only after every step has finished, so that one failed partition stops no other. */
+async function completeAll(steps: readonly Promise<void>[]): Promise<void> {
+  await Promise.allSettled(steps);
+  await Promise.all(steps);
+}

@@ -1,0 +1,30 @@
+import { ReapQueue } from "./reap-queue.js";
+
+/** A map whose entries expire, as Redis keys with a TTL do. */
+export class ExpiringMap<Value> {
+  readonly #entries = new Map<string, { readonly value: Value; readonly untilMs: number }>();
+  readonly #queue = new ReapQueue();
+
+  /** Returns a key's value, or undefined if it is missing or has expired. */
+  read(key: string, nowMs: number): Value | undefined {
+    const entry = this.#entries.get(key);
+    return entry !== undefined && nowMs < entry.untilMs ? entry.value : undefined;
+  }
+
+  /** Sets a key's value, and retains it at least until `atLeastMs`. */
+  write(key: string, value: Value, atLeastMs: number): void {
+    const untilMs = Math.max(atLeastMs, this.#entries.get(key)?.untilMs ?? 0);
+    this.#entries.set(key, { value, untilMs });
+    this.#queue.set(key, untilMs);
+  }
+
+  /** Drops at most `limit` expired entries. */
+  forgetExpired(nowMs: number, limit: number): void {
+    for (let dropped = 0; dropped < limit; dropped += 1) {
+      const key = this.#queue.firstDue(nowMs);
+      if (key === undefined) return;
+      this.#queue.delete(key);
+      this.#entries.delete(key);
+    }
+  }
+}
