@@ -34,8 +34,7 @@ export type SessionMiddleware = (
  * The service needs the roles `validator`, `issuer` and `revoker`.
  */
 export function session(sessions: SessionClient, given: SessionOptions = {}): SessionMiddleware {
-  const options = readSessionOptions(given);
-  const loader = new SessionLoader(sessions, options);
+  const loader = new SessionLoader(sessions, readSessionOptions(given));
 
   async function attach(
     request: Request,
@@ -44,9 +43,10 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
   ): Promise<void> {
     useDictionaryMode(request);
     useDictionaryMode(response);
-    const { visit, state } = await loader.load(request, response);
+    const loaded = await loader.load(request, response);
+    const { visit } = loaded;
     request.coatcheck = visit.coatcheck;
-    const tracker = new SessionTracker(state, visit.coatcheck, options);
+    const tracker = new SessionTracker(loaded);
     function writeHeaders(headers: ResponseHeaders): void {
       const expires = tracker.finishCookie();
       visit.writeHeaders({

@@ -15,8 +15,8 @@ interface Settings {
   readonly maxAge: number | null;
   /** The idle timeout that the session was created with, in ms. */
   readonly idleMs: number;
-  /** Whether the session has a copy in the old store. */
-  readonly moved?: true;
+  /** The encrypted id that a moved session has in the old store. */
+  readonly oldId?: string;
 }
 
 /** The state of `req.session` at one moment. */
@@ -54,11 +54,11 @@ export function isSameDraft(draft: Draft, other: Draft | undefined): boolean {
   return set.size + remove.length === 0;
 }
 
-/** Returns the attributes of a new session. */
-export function toAttributes(draft: Draft, origin?: Pick<Settings, "moved">): Map<string, string> {
-  const { id, maxAge, values } = draft;
-  const settings: Settings = { maxAge, idleMs: idleTimeoutOf(maxAge), ...origin };
-  return new Map([...values, ["id", id], ["cookie", JSON.stringify(settings)]]);
+/** Returns the attributes of a new session. For a moved session, `oldId` replaces the plain id. */
+export function toAttributes({ id, maxAge, values }: Draft, oldId?: string): Map<string, string> {
+  const settings = JSON.stringify({ maxAge, idleMs: idleTimeoutOf(maxAge), oldId });
+  const attributes = new Map(values).set("cookie", settings);
+  return oldId === undefined ? attributes.set("id", id) : attributes;
 }
 
 /**
@@ -84,12 +84,12 @@ export function decodeValues(attributes: ReadonlyMap<string, string>): SessionVa
 
 /** Returns the adapter's record, or undefined for a session that it did not create. */
 export function decodeSettings(attributes?: ReadonlyMap<string, string>): Settings | undefined {
-  const { maxAge, idleMs, moved } = Object(decode(attributes?.get("cookie") ?? "null")) as SessionValues;
+  const { maxAge, idleMs, oldId } = Object(decode(attributes?.get("cookie") ?? "null")) as SessionValues;
   if (typeof idleMs !== "number") return undefined;
   return {
     maxAge: typeof maxAge === "number" ? maxAge : null,
     idleMs,
-    ...(moved === true && { moved }),
+    ...(typeof oldId === "string" && { oldId }),
   };
 }
 

@@ -5,18 +5,19 @@ import type { Request } from "express";
 import type { SessionClient } from "../session-client.js";
 import type { GateOptions } from "../web/gate-options.js";
 import type { GateRequest } from "../web/gate-parts.js";
-import { unsignedId } from "../web/imported-cookie.js";
 import { describeRequest } from "../web/node-http.js";
 import { SessionActions } from "../web/session-actions.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
-import { moveSession } from "./old-store.js";
+import { OldSessions } from "./old-store.js";
 import { gateCookie, type SessionOptions } from "./options.js";
 
 /** A request that the gate has let through. */
-interface Loaded {
+export interface Loaded {
   readonly visit: Visit;
   readonly state: VisitState<Request>;
+  readonly options: SessionOptions;
+  readonly old: OldSessions;
 }
 
 /** Finds the session of a request, in Coatcheck or in express-session's old store. */
@@ -25,13 +26,13 @@ export class SessionLoader {
   readonly #gate: SessionGate<Request>;
   /** The gate for requests without HTTPS, if `cookie.secure` is `"auto"`. */
   readonly #plainGate: SessionGate<Request> | undefined;
-  /** The secret of cookie-parser, which only requests reveal. */
-  #parserSecret: string | undefined;
+  readonly #old: OldSessions;
   #isProtocolChecked = false;
 
   constructor(sessions: SessionClient, options: SessionOptions) {
     const { secure = true } = options.cookie ?? {};
     this.#options = options;
+    this.#old = new OldSessions(options);
     this.#gate = new SessionGate(sessions, this.#gateOptions(secure !== false));
     this.#plainGate =
       secure === "auto" ? new SessionGate(sessions, this.#gateOptions(false)) : undefined;
@@ -39,8 +40,7 @@ export class SessionLoader {
 
   /** Rejects with a `SessionRefusal` if the request must stop, or with the old store's error. */
   async load(request: Request, response: ServerResponse): Promise<Loaded> {
-    const { store } = this.#options;
-    this.#parserSecret = (request as { secret?: string }).secret;
+    this.#old.parserSecret = (request as { secret?: string }).secret;
     const described = describeRequest(request, response);
     const gateRequest = {
       ...described,
@@ -50,9 +50,7 @@ export class SessionLoader {
     };
     this.#warnIfPlain(gateRequest);
     const loaded = await this.#open(gateRequest);
-    if (store === undefined || !(await moveSession(loaded.state, store, this.#options))) {
-      return loaded;
-    }
+    if (!(await this.#old.move(loaded.state))) return loaded;
     // Hide the token, so that the gate exchanges the old cookie.
     const hidden = `${loaded.state.parts.cookies.nameOf()}=`;
     const cookie = (described.header("cookie") ?? "")
@@ -76,7 +74,7 @@ export class SessionLoader {
       state.token = undefined;
       state.validation = NO_TOKEN;
     }
-    return { visit, state };
+    return { visit, state, options: this.#options, old: this.#old };
   }
 
   /** Explains once why a test or a development server does not stay logged in. */
@@ -100,11 +98,11 @@ export class SessionLoader {
 
   #gateOptions(secure: boolean): GateOptions<Request> {
     const options = this.#options;
-    const { rotation, clientId, tenantId, binding, logger, clock, store, secret } = options;
+    const { rotation, clientId, tenantId, binding, logger, clock, store } = options;
     const { csrf = { exempt: () => true } } = options;
     const imported = {
       name: options.name ?? options.key ?? "connect.sid",
-      idOf: (value: string) => unsignedId(value, [secret ?? this.#parserSecret ?? []].flat()),
+      idOf: (value: string) => this.#old.idInCookie(value),
       keep: store !== undefined,
     };
     const shared = { csrf, rotation, clientId, tenantId, binding, logger, clock };

@@ -4,11 +4,12 @@ import type { Request } from "express";
 
 import { errorClassOf } from "../base/errors.js";
 import type { Session } from "../base/session.js";
-import type { RequestSession } from "../web/request-session.js";
 import type { VisitState } from "../web/visit-state.js";
 import { CookieLifetime } from "./cookie-lifetime.js";
+import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
 import { decodeSettings, decodeValues, type Draft, isSameDraft, subjectOf, toDraft } from "./session-data.js";
+import type { Loaded } from "./session-loader.js";
 import { type Done, SessionObject } from "./session-object.js";
 import { StoredSession } from "./stored-session.js";
 
@@ -23,6 +24,7 @@ export class SessionTracker {
   readonly #state: VisitState<Request>;
   readonly #request: SessionRequest;
   readonly #options: SessionOptions;
+  readonly #old: OldSessions;
   readonly #stored: StoredSession;
   /** The id of the session that may be saved. It is undefined after `destroy`. */
   #id: string | undefined;
@@ -33,11 +35,13 @@ export class SessionTracker {
   /** Set once an operation has failed. The session is then no longer saved automatically. */
   #failure: { readonly error: unknown; isReported: boolean } | undefined;
 
-  constructor(state: VisitState<Request>, actions: RequestSession, options: SessionOptions) {
+  constructor(loaded: Loaded) {
+    const { state, options } = loaded;
+    this.#old = loaded.old;
     this.#state = state;
     this.#request = state.request.native as SessionRequest;
     this.#options = options;
-    this.#stored = new StoredSession(state, actions, options);
+    this.#stored = new StoredSession(loaded);
     if (state.session !== undefined) {
       this.#load(state.session);
       return;
@@ -168,7 +172,8 @@ export class SessionTracker {
     return isWanted && cookies !== undefined && !isRotated && !isWithheld;
   }
 
-  #load({ sessionId, subject, attributes }: Session): void {
+  #load(session: Session): void {
+    const { sessionId, subject, attributes } = session;
     const settings = decodeSettings(attributes);
     const values = decodeValues(attributes);
     // `coatcheck import` and the other adapters store the user only as the subject.
@@ -176,7 +181,8 @@ export class SessionTracker {
       values["passport"] ??= { user: subject };
     }
     this.#loadedMaxAge = settings === undefined ? this.#defaultMaxAge() : settings.maxAge;
-    const loaded = this.#install(attributes.get("id") ?? sessionId, this.#loadedMaxAge, values);
+    const id = attributes.get("id") ?? this.#old.idOf(session) ?? sessionId;
+    const loaded = this.#install(id, this.#loadedMaxAge, values);
     this.#stored.markSaved(toDraft(loaded, loaded.id));
   }
 

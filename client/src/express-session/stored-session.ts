@@ -4,7 +4,7 @@ import type { RevocationReason, Session } from "../base/session.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
 import { NO_TOKEN, orUnavailable, type VisitState } from "../web/visit-state.js";
-import { destroyOld } from "./old-store.js";
+import type { OldSessions } from "./old-store.js";
 import type { LoginDetails, SessionOptions } from "./options.js";
 import {
   decodeSettings,
@@ -17,6 +17,7 @@ import {
   subjectOf,
   toAttributes,
 } from "./session-data.js";
+import type { Loaded } from "./session-loader.js";
 
 /**
  * The session at the authority, for one request. It turns a draft of `req.session` into an update,
@@ -28,6 +29,7 @@ export class StoredSession {
   readonly #state: VisitState<Request>;
   readonly #actions: RequestSession;
   readonly #options: SessionOptions;
+  readonly #old: OldSessions;
   /** The draft that the authority has, as far as this request knows. */
   #saved: Draft | undefined;
   /** The logged-in session that this request has ended. */
@@ -37,9 +39,10 @@ export class StoredSession {
   /** The details of the login that this request made, if it made one. */
   #login: LoginDetails | undefined;
 
-  constructor(state: VisitState<Request>, actions: RequestSession, options: SessionOptions) {
+  constructor({ state, visit, options, old }: Loaded) {
+    this.#old = old;
     this.#state = state;
-    this.#actions = actions;
+    this.#actions = visit.coatcheck;
     this.#options = options;
   }
 
@@ -91,7 +94,6 @@ export class StoredSession {
   async end(reason: RevocationReason): Promise<void> {
     const state = this.#state;
     const { session, token = "" } = state;
-    const { store } = this.#options;
     const saved = this.#saved;
     if (session !== undefined) {
       await this.#revoke(session, token, reason);
@@ -100,9 +102,7 @@ export class StoredSession {
       this.#wasRevoked = true;
     }
     this.#saved = undefined;
-    if (store !== undefined && saved !== undefined && isMoved(session)) {
-      await destroyOld(store, saved.id);
-    }
+    await this.#old.destroy(session);
   }
 
   async #revoke(session: Session, token: string, reason: RevocationReason): Promise<void> {
@@ -139,6 +139,7 @@ export class StoredSession {
       this.#login = { ...(provider && { provider }), ...details };
     }
     await this.#create(draft, subject, this.#login);
+    if (isLogin) await this.#old.destroy(session);
   }
 
   /**
@@ -178,8 +179,4 @@ export class StoredSession {
     const removeAttributes = difference(this.#saved?.values ?? new Map(), attributes).remove;
     await this.#actions.login({ ...common, ...details, subject, removeAttributes });
   }
-}
-
-function isMoved(session: Session | undefined): boolean {
-  return decodeSettings(session?.attributes)?.moved === true;
 }

@@ -1,0 +1,68 @@
+import { session, type SessionOptions } from "@coatcheck/client/express-session";
+import supertest from "supertest";
+import { expect, it, onTestFinished, vi } from "vitest";
+
+import { connect } from "../web/site.js";
+import { openShop } from "./shop.js";
+
+function collectWarnings(): string[] {
+  const warnings: string[] = [];
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation((text) => {
+    warnings.push(String(text));
+  });
+  onTestFinished(() => {
+    spy.mockRestore();
+  });
+  return warnings;
+}
+
+it.each<[SessionOptions, string]>([
+  [{ resave: true }, "resave: true, because"],
+  [{ cookie: { path: "/admin" } }, "cookie.path, because"],
+  [{ cookie: { httpOnly: false } }, "cookie.httpOnly: false, because"],
+  [{ cookie: { priority: "high" } }, "cookie.priority, because"],
+  [{ cookie: { sameSite: false } }, "cookie.sameSite: false, and"],
+])("explains at start-up that %j has no effect", (options, explanation) => {
+  const warnings = collectWarnings();
+
+  session(connect("127.0.0.1:1"), { secret: "s", resave: false, ...options });
+
+  expect(warnings).toEqual([expect.stringContaining(`Coatcheck ignores ${explanation}`)]);
+});
+
+it.each([
+  [{ cookie: () => ({}) }, "a function is not supported"],
+  [{ secret: [] }, "Invalid secret"],
+  [{ store: {} }, "an express-session store"],
+  [{ saveUninitialised: false }, 'Unknown option "saveUninitialised"'],
+  [{ cookie: { expires: new Date(Number.NaN) } }, "a valid Date"],
+])("refuses %j at start-up", (options, message) => {
+  expect(() => session(connect("127.0.0.1:1"), options as SessionOptions)).toThrow(message);
+});
+
+it.each<[SessionOptions, string]>([
+  [{}, "__Host-session=…; Path=/; HttpOnly; Secure; SameSite=Lax"],
+  [{ name: "__Host-sid", cookie: { sameSite: true } }, "__Host-coatcheck-sid=…; Path=/; HttpOnly; Secure; SameSite=Strict"],
+  [{ cookie: { domain: "Shop.example" } }, "__Secure-session=…; Domain=shop.example; Path=/; HttpOnly; Secure; SameSite=Lax"],
+  [{ proxy: true, cookie: { secure: "auto", sameSite: "auto" } }, "__Host-session=…; Path=/; HttpOnly; Secure; SameSite=None"],
+  [{ cookie: { secure: "auto", sameSite: "auto" } }, "coatcheck-session=…; Path=/; HttpOnly; SameSite=Lax"],
+])("turns %j into its cookie", async (options, cookie) => {
+  const { visitor } = await openShop(options);
+
+  const response = await visitor.send("/set?cart=coat");
+
+  expect(response.headers.getSetCookie().join().replace(/cc1_\w+/, "…")).toBe(cookie);
+});
+
+it.each([
+  [false, "coat", []],
+  [undefined, undefined, [expect.stringContaining("Set cookie.secure to false")]],
+])("with secure: %s, gives supertest.agent the cart %s", async (secure, cart, explanations) => {
+  const { visitor } = await openShop({ cookie: { secure } });
+  const warnings = collectWarnings();
+  const agent = supertest.agent(visitor.instances[0] ?? expect.fail("no instance"));
+
+  const { body } = (await agent.get("/set?cart=coat").redirects(1)) as { body: { cart?: string } };
+
+  expect([body.cart, warnings]).toEqual([cart, explanations]);
+});
