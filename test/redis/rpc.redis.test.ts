@@ -31,6 +31,7 @@ await import("../rpc/stats.test.js");
 await import("../rpc/idempotency.test.js");
 await import("../rpc/bind-subject.test.js");
 await import("../rpc/session-terms.test.js");
+await import("../rpc/private-attributes.test.js");
 
 describe("an authority whose Redis had a clock that was an hour ahead (R6)", () => {
   const HOUR_MS = 3_600_000;

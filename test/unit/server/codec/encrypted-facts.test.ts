@@ -35,12 +35,21 @@ describe("encrypted session data, S-58", () => {
     }
   });
 
-  it("must be below 16 KiB, and the error gives its size", () => {
-    const facts = encodeFacts({ ...bare, attributes: new Map([["cart", "7".repeat(2 ** 14)]]) });
+  it("can be decrypted at sizes around 16 KiB, where its length needs a third byte", () => {
+    for (let size = 16_320; size < 16_400; size += 1) {
+      const facts = encodeFacts({ ...bare, attributes: new Map([["cart", "7".repeat(size)]]) });
+      const large = { ...plain, facts: sealFacts(keyring, { ...plain, facts }) };
 
-    expect(() => sealFacts(keyring, { ...plain, facts })).toThrow(
-      /the result has 164\d\d bytes, but must be below 16 KiB$/,
-    );
+      expect(openFacts(keyring, large)?.equals(facts)).toBe(true);
+      expect(Session.decode(large.facts)).toEqual(bare);
+    }
+  });
+
+  it("cannot be decrypted as ordinary attributes if it holds private ones", () => {
+    const facts = sealFacts(keyring, { ...plain, isPrivate: true });
+
+    expect(openFacts(keyring, { ...plain, facts, isPrivate: true })).toEqual(plain.facts);
+    expect(openFacts(keyring, { ...plain, facts })).toBeUndefined();
   });
 
   it("can still be decrypted from a sample that the first version of the format wrote", () => {

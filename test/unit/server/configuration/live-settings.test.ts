@@ -57,6 +57,14 @@ describe("the settings of a file", () => {
       "inherits idle_timeout: 15m, min_aal: 2, max_auth_age: 5m, binding.ip_address: enforce, " +
         "binding.ip_prefix_v4: 24, binding.ip_prefix_v6: 64 from",
     ],
+    [
+      "policies: { express-session: { idle_timeout: 1h } }",
+      "policies.express-session inherits the defaults, and not the built-in policy",
+    ],
+    [
+      "policies: { express-session: { max_attributes: 100 } }",
+      "inherits idle_timeout: 400d, absolute_timeout: 400d, max_sessions_per_subject: 0, allow_secret_names: true from",
+    ],
   ])("are loaded with a warning from %j", (text, doubt) => {
     expect(doubtsOf(text)).toEqual([expect.stringContaining(doubt)]);
   });

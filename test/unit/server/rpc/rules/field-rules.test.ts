@@ -42,6 +42,13 @@ import { describe, expect, it } from "vitest";
 const NOW_MS = 1_800_000_000_000;
 const SESSION_ID = `0f${"a".repeat(22)}`;
 const timed = timedRules(() => NOW_MS);
+const provider = {
+  issuer: "i",
+  clientId: "c",
+  subject: "s",
+  sessionId: "s",
+  issuedAt: { seconds: 1n, nanos: 0 },
+};
 
 interface Subject {
   readonly name: string;
@@ -51,8 +58,12 @@ interface Subject {
 
 /** Each table of field rules, with a message that satisfies all of its rules. */
 const SUBJECTS: readonly Subject[] = [
-  { name: "CreateSession", table: timed.create, valid: createRequest() },
-  { name: "RotateSession", table: timed.rotate, valid: rotateRequest({ bindSubject: "s" }) },
+  { name: "CreateSession", table: timed.create, valid: createRequest({ provider }) },
+  {
+    name: "RotateSession",
+    table: timed.rotate,
+    valid: rotateRequest({ bindSubject: "s", provider }),
+  },
   {
     name: "ValidateSession",
     table: VALIDATE_RULES,
@@ -146,8 +157,6 @@ describe.each(SUBJECTS)("the rules of $name", ({ table, valid }) => {
 });
 
 describe("the error for an invalid field", () => {
-  const attributes = new Map([["cart", "v".repeat(8189)]]);
-
   it.each<[Partial<CreateSessionRequest>, string]>([
     [
       { tenantId: "" },
