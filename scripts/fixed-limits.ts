@@ -13,8 +13,6 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Length of a subject", 256, "bytes"],
   ],
   "rpc/rules/session-rules.ts": [
-    ["Attributes of a session", 64],
-    ["Attribute keys and values of a session, in total", 8192, "bytes"],
     ["Length of an attribute key", 128, "bytes"],
     ["Items in `BatchValidateSessions`", 256],
     ["Items in `TouchSessions`", 1000],
@@ -22,6 +20,9 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   ],
   "rpc/session/list-sessions.ts": [
     ["Session data in a page of `ListSessions`", 3_500_000, "bytes"],
+  ],
+  "rpc/admin/find-sessions.ts": [
+    ["Session data after which a page of `FindSessions` ends", 2_000_000, "bytes"],
   ],
   "rpc/rules/termination-rules.ts": [["Sessions in `BatchRevokeSessions`", 256]],
   "rpc/rules/migration-rules.ts": [["Sessions in `ImportSessions`", 64]],
