@@ -223,7 +223,7 @@ export interface Session {
   amr: string[];
   /** The party that acts on the user's behalf, such as a support agent, if any. */
   actor: string;
-  /** Application data: at most 64 entries and 8 KiB in total. */
+  /** Application data. The policy limits it, by default to 64 entries and 8 KiB in total. */
   attributes: Map<string, string>;
   /** The id of the session that this one replaced through a login or a recovery. */
   replacesSessionId: string;
@@ -478,7 +478,10 @@ export const Status = google_rpc_status.Status as MessageFns<Status>;
 
 /** The session to create. */
 export interface CreateSessionRequest extends Added<{
-  /** Application data that only GetSession returns, and only with `include_private`. */
+  /**
+   * Application data that only GetSession returns, and only with `include_private`. The policy must
+   * enable it with `max_private_attribute_bytes`.
+   */
   privateAttributes: Map<string, string>;
 }> {
   /** Required. The tenant that will own the session. */
@@ -502,7 +505,7 @@ export interface CreateSessionRequest extends Added<{
   amr: string[];
   /** When the user authenticated. It must not be in the future. */
   authenticatedAt: Timestamp | undefined;
-  /** Application data: at most 64 entries and 8 KiB in total. */
+  /** Application data. The policy limits it, by default to 64 entries and 8 KiB in total. */
   attributes: Map<string, string>;
   /** The party that acts on the user's behalf, such as a support agent. At most 256 bytes. */
   actor: string;
@@ -879,7 +882,7 @@ export interface GetSessionRequest extends Added<{
   /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
   /**
-   * The keys of the attributes to return, at most 64. If this and `attribute_prefix` are both
+   * The keys of the attributes to return, at most 256. If this and `attribute_prefix` are both
    * empty, all attributes are returned.
    */
   attributeKeys: string[];
@@ -1052,8 +1055,9 @@ export interface RotateSessionRequest extends Added<{
    */
   policy: string;
   /**
-   * Attributes to add to those that the new session inherits. Requires `bind_subject`. An older
-   * authority ignores this and the following fields.
+   * Attributes to add to those that the new session inherits. Requires `bind_subject`. This and the
+   * following fields fail with SUBJECT_ALREADY_BOUND if the session already has a subject. An older
+   * authority ignores them.
    */
   attributes: Map<string, string>;
   /** The keys of attributes that the new session does not inherit. Requires `bind_subject`. */

@@ -291,7 +291,7 @@ export interface Session {
   actor?:
     | string
     | undefined;
-  /** Application data: at most 64 entries and 8 KiB in total. */
+  /** Application data. The policy limits it, by default to 64 entries and 8 KiB in total. */
   attributes?:
     | Map<string, string>
     | undefined;

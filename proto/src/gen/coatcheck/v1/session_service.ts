@@ -165,7 +165,7 @@ export interface CreateSessionRequest {
   authenticatedAt?:
     | Timestamp
     | undefined;
-  /** Application data: at most 64 entries and 8 KiB in total. */
+  /** Application data. The policy limits it, by default to 64 entries and 8 KiB in total. */
   attributes?:
     | Map<string, string>
     | undefined;
@@ -188,7 +188,10 @@ export interface CreateSessionRequest {
   lifetime?:
     | SessionLifetime
     | undefined;
-  /** Application data that only GetSession returns, and only with `include_private`. */
+  /**
+   * Application data that only GetSession returns, and only with `include_private`. The policy must
+   * enable it with `max_private_attribute_bytes`.
+   */
   privateAttributes?:
     | Map<string, string>
     | undefined;
@@ -647,7 +650,7 @@ export interface GetSessionRequest {
     | string
     | undefined;
   /**
-   * The keys of the attributes to return, at most 64. If this and `attribute_prefix` are both
+   * The keys of the attributes to return, at most 256. If this and `attribute_prefix` are both
    * empty, all attributes are returned.
    */
   attributeKeys?:
@@ -909,8 +912,9 @@ export interface RotateSessionRequest {
     | Device
     | undefined;
   /**
-   * Attributes to add to those that the new session inherits. Requires `bind_subject`. An older
-   * authority ignores this and the following fields.
+   * Attributes to add to those that the new session inherits. Requires `bind_subject`. This and the
+   * following fields fail with SUBJECT_ALREADY_BOUND if the session already has a subject. An older
+   * authority ignores them.
    */
   attributes?:
     | Map<string, string>
