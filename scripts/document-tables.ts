@@ -135,7 +135,7 @@ function settingsOf({ binding, ...others }: SessionPolicy): ReadonlyMap<string, 
       const setting = key.replaceAll(/_([a-z])/g, (_match, letter: string) => letter.toUpperCase());
       const durationMs = settings[`${setting}Ms`];
       const value = typeof durationMs === "number" ? formatDuration(durationMs) : settings[setting];
-      if (typeof value !== "string" && typeof value !== "number") {
+      if (typeof value !== "string" && typeof value !== "number" && typeof value !== "boolean") {
         throw new Error(`The policy key ${key} has no default value`);
       }
       return [key, value === "" ? "none" : code(String(value))];
