@@ -114,23 +114,20 @@ export function timedRules(nowMs: () => number): TimedRules {
         lifetime: lifetime<RotateSessionRequest>(nowMs),
         device: device<RotateSessionRequest>(),
         attributes: attributes("attributes", (m) => m.attributes),
-        removeAttributes: removals("remove_attributes", (m) => m.removeAttributes ?? [], {
+        removeAttributes: removals("remove_attributes", (m) => m.removeAttributes, {
           field: "attributes",
           read: (m) => m.attributes,
         }),
-        privateAttributes: attributes(
-          "private_attributes",
-          (m) => m.privateAttributes ?? new Map(),
-        ),
+        privateAttributes: attributes("private_attributes", (m) => m.privateAttributes),
         provider: providerLogin<RotateSessionRequest>("provider", (m) => m.provider),
       },
       [
         onlyForNewSession("policy", (m) => m.policy === ""),
         onlyForNewSession("lifetime", (m) => m.lifetime === undefined),
         onlyForNewSession("device", (m) => m.device === undefined),
-        onlyForNewSession("attributes", (m) => (m.attributes?.size ?? 0) === 0),
-        onlyForNewSession("remove_attributes", (m) => (m.removeAttributes?.length ?? 0) === 0),
-        onlyForNewSession("private_attributes", (m) => (m.privateAttributes?.size ?? 0) === 0),
+        onlyForNewSession("attributes", (m) => m.attributes.size === 0),
+        onlyForNewSession("remove_attributes", (m) => m.removeAttributes.length === 0),
+        onlyForNewSession("private_attributes", (m) => m.privateAttributes.size === 0),
         onlyForNewSession("provider", (m) => m.provider === undefined),
         periodicRaisesNothing("bind_subject", (m) => m.bindSubject === ""),
         periodicRaisesNothing("aal", (m) => m.aal === 0),
@@ -272,7 +269,7 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   set: attributes("set", (m) => m.set),
   remove: removals("remove", (m) => m.remove, { field: "set", read: (m) => m.set }),
   setPrivate: attributes("set_private", (m) => m.setPrivate),
-  removePrivate: removals("remove_private", (m) => m.removePrivate ?? [], {
+  removePrivate: removals("remove_private", (m) => m.removePrivate, {
     field: "set_private",
     read: (m) => m.setPrivate,
   }),
@@ -292,10 +289,10 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
 /** The rules of a map of attributes. The handler checks its size against the session's policy. */
 function attributes<Message>(
   field: string,
-  read: (message: Message) => ReadonlyMap<string, string> | undefined,
+  read: (message: Message) => ReadonlyMap<string, string>,
 ): RuleTable<Message> {
   function badKey(message: Message): string | undefined {
-    return [...(read(message)?.keys() ?? [])].find((key) => !isAttributeKey(key));
+    return [...read(message).keys()].find((key) => !isAttributeKey(key));
   }
   const bound = `a map with keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes`;
   return [
@@ -312,14 +309,14 @@ function removals<Message>(
   read: (message: Message) => readonly string[],
   set: {
     readonly field: string;
-    readonly read: (message: Message) => ReadonlyMap<string, string> | undefined;
+    readonly read: (message: Message) => ReadonlyMap<string, string>;
   },
 ): RuleTable<Message> {
   return [
     itemCount(field, read, ATTRIBUTES_MAX),
     attributeKeys(field, read),
     plain(field, `a list of keys that do not also appear in the ${set.field} field`, (m) => {
-      return !read(m).some((key) => set.read(m)?.has(key) === true);
+      return !read(m).some((key) => set.read(m).has(key));
     }),
   ];
 }

@@ -20,8 +20,8 @@ interface Change {
   readonly field: string;
   /** The stored or inherited attributes, if any. */
   readonly before?: Attributes;
-  readonly set: Attributes | undefined;
-  readonly remove?: readonly string[] | undefined;
+  readonly set: Attributes;
+  readonly remove?: readonly string[];
 }
 
 /** The limits on one kind of attributes. */
@@ -43,7 +43,7 @@ export function changeAttributes(
     bytes: policy.maxAttributeBytes,
     bytesKey: "max_attribute_bytes",
   });
-  if (change.set !== undefined && !(policy.allowSecretNames && deniedAttributes.isBuiltIn)) {
+  if (!(policy.allowSecretNames && deniedAttributes.isBuiltIn)) {
     refuseDeniedNames(change.field, change.set, deniedAttributes);
   }
   return after;
@@ -56,7 +56,7 @@ export function changePrivateAttributes(
 ): Map<string, string> {
   const policy = policies.get(policyNameOf(change.policy)) ?? DEFAULT_POLICY;
   const bytesKey = "max_private_attribute_bytes";
-  if (policy.maxPrivateAttributeBytes === 0 && (change.set?.size ?? 0) > 0) {
+  if (policy.maxPrivateAttributeBytes === 0 && change.set.size > 0) {
     throw invalidField(
       change.field,
       "empty while private attributes are disabled",
@@ -72,7 +72,7 @@ export function changePrivateAttributes(
 }
 
 function apply(change: Change, limits: Limits): Map<string, string> {
-  const { before = new Map<string, string>(), set = [], remove = [] } = change;
+  const { before = new Map<string, string>(), set, remove = [] } = change;
   const after = new Map(before);
   for (const key of remove) after.delete(key);
   for (const [key, value] of set) after.set(key, value);

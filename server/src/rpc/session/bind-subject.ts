@@ -279,7 +279,7 @@ function handOut(
     revision: toWireRevision(created.revision),
     replacedRevision: replaced === undefined ? undefined : toWireRevision(replaced.revision),
     ended: undefined,
-    privateApplied: (login.rotation.request.privateAttributes?.size ?? 0) > 0,
+    privateApplied: login.rotation.request.privateAttributes.size > 0,
   };
 }
 

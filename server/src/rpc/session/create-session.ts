@@ -62,7 +62,7 @@ export async function createSession(
   const { tenantId, subject, retrySecret } = request;
   const policy = termsOf(environment, named);
   checkAttributes(environment, named);
-  const hasPrivate = (request.privateAttributes?.size ?? 0) > 0;
+  const hasPrivate = request.privateAttributes.size > 0;
   await environment.rates.admitCreate({ caller: context.callerKey, tenantId, subject });
   const sessionId = mintSessionId(partitionFor(named));
   const nonce = randomBytes(32);
@@ -138,7 +138,7 @@ function argumentsOf(request: CreateSessionRequest): Buffer {
   const deciding: CreateSessionRequest = {
     ...request,
     attributes: sortedAttributes(request.attributes),
-    privateAttributes: request.privateAttributes && sortedAttributes(request.privateAttributes),
+    privateAttributes: sortedAttributes(request.privateAttributes),
     requestId: "",
     retrySecret: Buffer.alloc(0),
   };

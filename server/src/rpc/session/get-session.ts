@@ -21,7 +21,7 @@ export async function getSession(
   caller: Caller,
 ): Promise<GetSessionResponse> {
   enforceRules(GET_RULES, request);
-  const { includePrivate = false } = request;
+  const { includePrivate } = request;
   if (includePrivate && !caller.roles.has("private-reader")) {
     throw new RpcError(
       "CALLER_NOT_ALLOWED",

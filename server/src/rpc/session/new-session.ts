@@ -25,7 +25,7 @@ export interface NewSession extends Pick<
   "policy" | "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
 > {
   readonly facts: Omit<Facts, "bindingPolicy">;
-  readonly privateAttributes: ReadonlyMap<string, string> | undefined;
+  readonly privateAttributes: ReadonlyMap<string, string>;
   readonly nonce: Buffer;
   /** Undefined if the session cannot be recovered. Only its digest is stored. */
   readonly recoveryToken: string | undefined;
@@ -56,9 +56,10 @@ export async function storeNewSession(
     facts: encodeFacts(
       Object.assign({}, facts, { bindingPolicy: toWireBindingPolicy(policy.binding) }),
     ),
-    privateFacts: privateAttributes?.size
-      ? encodePrivateFacts(facts.tenantId, privateAttributes)
-      : undefined,
+    privateFacts:
+      privateAttributes.size > 0
+        ? encodePrivateFacts(facts.tenantId, privateAttributes)
+        : undefined,
     tokenDigest: session.tokenDigest,
     nonce: session.nonce.toString("hex"),
     recoveryDigest: recoveryToken === undefined ? undefined : tokenDigest(recoveryToken),

@@ -125,9 +125,9 @@ function termsEffect({ policy, lifetime, device }: RotateSessionRequest): (strin
 export function encodeLoginData(request: RotateSessionRequest): Buffer {
   const data: RotateSessionRequest = {
     ...RotateSessionRequest.create(),
-    attributes: sortedAttributes(request.attributes ?? new Map()),
-    removeAttributes: request.removeAttributes?.toSorted() ?? [],
-    privateAttributes: sortedAttributes(request.privateAttributes ?? new Map()),
+    attributes: sortedAttributes(request.attributes),
+    removeAttributes: request.removeAttributes.toSorted(),
+    privateAttributes: sortedAttributes(request.privateAttributes),
     provider: request.provider,
   };
   return Buffer.from(RotateSessionRequest.encode(data).finish());

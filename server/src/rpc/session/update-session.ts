@@ -157,7 +157,7 @@ function changedData(
   });
   // Write even an equal private value. Otherwise the version would confirm a guess to a caller that
   // may not read the value.
-  if ((request.setPrivate?.size ?? 0) > 0 || after.size < before.size) {
+  if (request.setPrivate.size > 0 || after.size < before.size) {
     return { facts, privateFacts: encodePrivateFacts(session.tenantId, after) };
   }
   // Re-encode for the comparison, because decryption changes the order of the fields.
@@ -165,7 +165,7 @@ function changedData(
 }
 
 function namesPrivate({ setPrivate, removePrivate }: UpdateSessionRequest): boolean {
-  return (setPrivate?.size ?? 0) + (removePrivate?.length ?? 0) > 0;
+  return setPrivate.size + removePrivate.length > 0;
 }
 
 function effectOf(request: UpdateSessionRequest): string[] {
@@ -179,8 +179,8 @@ function effectOf(request: UpdateSessionRequest): string[] {
     ...(namesPrivate(request)
       ? [
           JSON.stringify([
-            [...sortedAttributes(request.setPrivate ?? new Map())],
-            request.removePrivate?.toSorted(),
+            [...sortedAttributes(request.setPrivate)],
+            request.removePrivate.toSorted(),
           ]),
         ]
       : []),
