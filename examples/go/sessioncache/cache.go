@@ -1,0 +1,138 @@
+// Package sessioncache validates Coatcheck tokens through a cache that never accepts a revoked
+// session for longer than the authority's staleness bound.
+package sessioncache
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"regexp"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	pb "example.com/coatcheck/gen/coatcheck/v1"
+)
+
+// tokenFormat captures the session id. The authority verifies the checksum.
+var tokenFormat = regexp.MustCompile(`^cc1_([0-9A-Za-z]{24})[0-9A-Za-z]{49}$`)
+
+// RejectedError reports that a token is not valid.
+type RejectedError struct{ Outcome pb.ValidationOutcome }
+
+func (e *RejectedError) Error() string { return "token rejected: " + e.Outcome.String() }
+
+// Cache is safe for concurrent use.
+type Cache struct {
+	authority pb.SessionServiceClient
+
+	mu        sync.Mutex
+	entries   *simplelru.LRU[string, entry] // by session id
+	evictions uint64                        // counts the calls of Evict and EvictAll
+}
+
+type entry struct {
+	digest   [sha256.Size]byte // of the whole request, including its tenant and token
+	session  *pb.Session
+	sent     time.Time
+	lifetime time.Duration
+}
+
+// New returns a cache that holds at most size sessions.
+func New(conn grpc.ClientConnInterface, size int) (*Cache, error) {
+	entries, err := simplelru.NewLRU[string, entry](size, nil)
+	if err != nil {
+		return nil, fmt.Errorf("cache size %d: %w", size, err)
+	}
+	return &Cache{authority: pb.NewSessionServiceClient(conn), entries: entries}, nil
+}
+
+// Validate returns the session of the request's token, which the caller must not modify. If the
+// token is not valid, the error is a *RejectedError. Any other error means that the token's state
+// is unknown: fail the request, but do not log the user out. Give ctx a deadline.
+func (c *Cache) Validate(ctx context.Context, req *pb.ValidateSessionRequest) (*pb.Session, error) {
+	match := tokenFormat.FindStringSubmatch(req.GetToken())
+	if match == nil {
+		return nil, &RejectedError{pb.ValidationOutcome_VALIDATION_OUTCOME_MALFORMED}
+	}
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(req)
+	if err != nil {
+		return nil, fmt.Errorf("encoding the validation request: %w", err)
+	}
+	digest := sha256.Sum256(encoded)
+
+	c.mu.Lock()
+	cached, found := c.entries.Get(match[1])
+	evictions := c.evictions
+	c.mu.Unlock()
+	if found && cached.digest == digest && age(cached.sent) < cached.lifetime {
+		return cached.session, nil
+	}
+
+	// The session can be revoked while the response is in transit, so its lifetime starts now.
+	sent := time.Now()
+	res, err := c.authority.ValidateSession(ctx, req)
+	if err != nil {
+		return nil, fmt.Errorf("validating a token: %w", err)
+	}
+	if err := check(res, age(sent)); err != nil {
+		return nil, err
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// A response that was in flight during an eviction may predate it.
+	if res.GetCacheable() && c.evictions == evictions {
+		lifetime := min(res.GetMaxStaleness().AsDuration(), res.GetValidFor().AsDuration())
+		c.entries.Add(res.GetSession().GetSessionId(), entry{digest, res.GetSession(), sent, lifetime})
+	}
+	return res.GetSession(), nil
+}
+
+// Evict removes a session from the cache. Call it after you revoke, rotate or update the session.
+func (c *Cache) Evict(sessionID string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.evictions++
+	c.entries.Remove(sessionID)
+}
+
+// EvictAll empties the cache.
+func (c *Cache) EvictAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.evictions++
+	c.entries.Purge()
+}
+
+// check returns nil if a response of the given age proves that the token is valid.
+func check(res *pb.ValidateSessionResponse, elapsed time.Duration) error {
+	outcome := res.GetOutcome()
+	_, known := pb.ValidationOutcome_name[int32(outcome)]
+	// The bound is 0 while incident mode has turned caching off.
+	bound := cmp.Or(res.GetMaxStaleness().AsDuration(), 3*time.Second)
+	switch {
+	case !known || outcome == pb.ValidationOutcome_VALIDATION_OUTCOME_UNSPECIFIED:
+		return fmt.Errorf("the authority returned the unknown outcome %d", outcome)
+	case elapsed >= bound:
+		return errors.New("the response arrived later than the staleness bound")
+	case outcome != pb.ValidationOutcome_VALIDATION_OUTCOME_VALID:
+		return &RejectedError{outcome}
+	case res.GetSession() == nil:
+		return errors.New("the authority returned VALID without a session")
+	case elapsed >= res.GetValidFor().AsDuration():
+		return errors.New("the session may have expired before the response arrived")
+	}
+	return nil
+}
+
+// age reads both clocks, because the wall clock can be set back and the monotonic clock can stop
+// while the machine is suspended. Round(0) removes the monotonic reading.
+func age(sent time.Time) time.Duration {
+	return max(time.Since(sent), time.Since(sent.Round(0)))
+}
