@@ -73,7 +73,7 @@ const FORBIDDEN_PACKAGES = {
     [TIMERS, "Take a Clock"],
   ],
   "server/src/cli/**/*.ts": [
-    [CLIENT, "The server never imports the client; only its probe and the edge do"],
+    [CLIENT, "The server never imports the client; only its probe, watch and the edge do"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
   ],
   "server/src/cli/import/{foreign-redis,record-reader}.ts": [
@@ -81,6 +81,7 @@ const FORBIDDEN_PACKAGES = {
     [TIMERS, "Take a Clock"],
   ],
   "server/src/{cli/probe,edge}/**/*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
+  "server/src/cli/operator/watch-*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
 };
 
 /** @param {readonly (readonly string[])[]} rules */

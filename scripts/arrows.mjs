@@ -129,10 +129,11 @@ export const ARROWS = {
     validating: ["base", "tracing", "transport", "cache", "options", "freshness"],
     mutating: ["base", "transport", "cache", "options", "freshness"],
     following: ["base", "cache", "freshness", "validating"],
+    watching: ["base", "transport", "cache", "options", "freshness"],
     reporting: ["base", "cache", "freshness", "validating"],
     ".": [
       ...["base", "tracing", "transport", "cache", "options", "freshness"],
-      ...["validating", "mutating", "following", "reporting"],
+      ...["validating", "mutating", "following", "watching", "reporting"],
     ],
     web: ["base", "options", "validating", "mutating", "following", "."],
     "express-session": ["base", "options", ".", "web"],

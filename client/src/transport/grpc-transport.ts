@@ -44,13 +44,15 @@ import { fromHistory, fromPrivate, fromSession } from "./wire-session.js";
 
 /** Builds the transport. It connects when the first call is made. */
 export function createGrpcTransport(options: RouteOptions): Transport {
-  let stream: OpenWatch | undefined;
+  const streams = new Set<OpenWatch>();
   let syncInFlight = new AbortController();
   const routes = openRoutes(options, {
     onSyncsLost: () => {
       syncInFlight.abort();
     },
-    onWatchMoved: () => stream?.retire(),
+    onWatchMoved: () => {
+      for (const stream of [...streams]) stream.retire();
+    },
   });
   const { calls, watch } = routes;
 
@@ -69,8 +71,7 @@ export function createGrpcTransport(options: RouteOptions): Transport {
     },
     watch: (call, listener) => {
       const { ejector } = watch.retries;
-      stream = openWatch({ client: watch.client(), ejector }, call, listener);
-      return stream;
+      return openWatch({ client: watch.client(), ejector, streams }, call, listener);
     },
     connect: () => {
       calls.channel.connect();

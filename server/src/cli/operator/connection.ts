@@ -5,7 +5,6 @@ import {
   ErrorInfo,
   omitIpServerName,
   RetryInfo,
-  RevocationServiceClient,
   SessionServiceClient,
   Status,
 } from "@coatcheck/proto";
@@ -57,7 +56,6 @@ type Security =
 /** The gRPC clients that one command uses to call the authority. */
 export interface Connection {
   readonly sessions: SessionServiceClient;
-  readonly revocations: RevocationServiceClient;
   readonly admin: AdminServiceClient;
   /** The authority's address, for error messages. */
   readonly target: string;
@@ -92,16 +90,14 @@ export function connect(options: ConnectionOptions): Connection {
   const metadata = callerMetadata();
   const { target } = options;
   const sessions = new (onOwnGrpc(SessionServiceClient))(target, channel, CHANNEL);
-  const revocations = new (onOwnGrpc(RevocationServiceClient))(target, channel, CHANNEL);
   const admin = new (onOwnGrpc(AdminServiceClient))(target, channel, CHANNEL);
   return {
     sessions,
-    revocations,
     admin,
     target,
     metadata,
     close: () => {
-      for (const client of [sessions, revocations, admin]) client.close();
+      for (const client of [sessions, admin]) client.close();
     },
   };
 }
@@ -150,14 +146,28 @@ interface Answer<Response> {
 /** Converts a failed call to a `CommandError` with its gRPC status, reason and message. */
 export function toCommandError(error: ServiceError, target: string): CommandError {
   const failure = connectionFailureOf(error.details);
-  const reason = failure ?? reasonOf(error);
-  const label = reason === "" ? status[error.code] : `${status[error.code]} ${reason}`;
+  const { code, details } = error;
+  return failureToCommandError({ code, details, failure, reason: reasonOf(error) }, target);
+}
+
+/** The parts of a failed call that its message shows. */
+interface CallFailure extends Pick<ServiceError, "code" | "details"> {
+  readonly failure: keyof typeof CONNECTION_FAILURES | undefined;
+  /** The name of the `ErrorReason`, or an empty string. */
+  readonly reason: string;
+}
+
+/** Creates the `CommandError` for the parts of a failed call. */
+export function failureToCommandError(parts: CallFailure, target: string): CommandError {
+  const { code, details, failure } = parts;
+  const reason = failure ?? parts.reason;
+  const label = reason === "" ? status[code] : `${status[code]} ${reason}`;
   const advice = failure === "client-certificate-required" ? "; pass --cert and --key" : "";
   const why =
     failure === undefined
-      ? inOneLine(error.details)
+      ? inOneLine(details)
       : `${CONNECTION_FAILURES[failure]} (--target ${shownTarget(target)})${advice}`;
-  return new CommandError(exitCodeOf(error.code), `${label}: ${why}`);
+  return new CommandError(exitCodeOf(code), `${label}: ${why}`);
 }
 
 /** Omits credentials, which a URL that was passed as the target by mistake can contain. */

@@ -135,7 +135,7 @@ export function createProgram(): Command {
   addManySessionCommands(sessions, run);
   addReencryptCommand(sessions, run);
   addImportCommand(program, run);
-  addWatchCommand(program, run);
+  addWatchCommand(program, authority, printer);
   addAdminCommands(program, run);
   addIncidentCommands(program, run);
   addAuditCommand(program, run);
