@@ -1,4 +1,3 @@
-import type { RevocationEvent } from "./base/event.js";
 import { instantOf } from "./base/instant.js";
 import type { Changes } from "./cache/log-follower.js";
 import { ValidationCache } from "./cache/validation-cache.js";
@@ -19,6 +18,7 @@ import {
 import { readStatus, type ClientStatus } from "./reporting/client-status.js";
 import { Listeners } from "./reporting/listeners.js";
 import { registerMetrics } from "./reporting/register-metrics.js";
+import { RevocationListeners } from "./reporting/revocation-listeners.js";
 import { detached } from "./tracing/spans.js";
 import { createGrpcTransport } from "./transport/grpc-transport.js";
 import type { Transport } from "./transport/transport.js";
@@ -27,6 +27,7 @@ import { TouchReporter } from "./validating/touch-reporter.js";
 import type { ValidateOptions } from "./validating/validate-options.js";
 import { createValidationCounters } from "./validating/validation-counters.js";
 import { Validator } from "./validating/validator.js";
+import { Watchers } from "./watching/watchers.js";
 
 /**
  * The state that all of a client's tenants share: connections, watch stream, Sync loop and cache.
@@ -35,7 +36,8 @@ export class ClientCore {
   readonly watch: RevocationWatch;
   readonly validator: Validator;
   readonly followers: Followers;
-  readonly revocationListeners: Listeners<RevocationEvent>;
+  readonly watchers: Watchers;
+  readonly revocationListeners: RevocationListeners;
   readonly learnedWait: LearnedWait = { effectiveWithinMs: 0 };
   readonly #options: ResolvedOptions;
   readonly #transport: Transport;
@@ -50,9 +52,9 @@ export class ClientCore {
   #closing: Promise<void> | undefined;
 
   constructor(options: ResolvedOptions) {
-    const { clock, randomness, logger, deadlineMs } = options;
+    const { clock, randomness, logger, deadlineMs, clientName, instanceId } = options;
     this.#options = options;
-    this.revocationListeners = new Listeners("onRevoked", logger);
+    this.revocationListeners = new RevocationListeners(clock, logger);
     this.#endListeners = new Listeners("onEnded", logger);
     this.#transport = options.transport ?? createGrpcTransport(options);
     this.#cache = new ValidationCache(options.cache);
@@ -76,6 +78,9 @@ export class ClientCore {
     this.#touches = new TouchReporter({ ...reporting, randomness, usesMax: options.touchesMax });
     this.#refusals = new TenantRefusals(reporting);
     this.#ends = this.#createEnds();
+    const identity = { clientName, instanceId, sdkVersion: SDK_VERSION };
+    const transport = this.#transport;
+    this.watchers = new Watchers({ transport, clock, randomness, identity }, this.#cache);
     this.validator = new Validator({
       ...parts,
       options,
@@ -84,6 +89,7 @@ export class ClientCore {
       refusals: this.#refusals,
       onAnswer: (request, reply) => {
         this.#ends.onAnswer(request, reply);
+        this.watchers.onAnswer(reply);
       },
     });
     this.followers = this.#createFollowers();
@@ -141,6 +147,7 @@ export class ClientCore {
 
   async #close(): Promise<void> {
     this.watch.close();
+    this.watchers.close();
     this.followers.close();
     this.#ends.stop();
     this.#endListeners.clear();
@@ -195,9 +202,7 @@ export class ClientCore {
   readonly #onChanges = (changes: Changes): void => {
     this.followers.onChanges(changes);
     this.#ends.onChanges(changes);
-    for (const event of changes.events) {
-      if (event.kind === "revoked") this.revocationListeners.notify(event);
-    }
+    this.revocationListeners.onChanges(changes, () => this.#cache.position());
   };
 }
 

@@ -62,10 +62,31 @@ export type {
   ValidateOptions,
 } from "./validating/validate-options.js";
 export type { Validation, ValidResult } from "./validating/validation.js";
+export { checkpointRevision } from "./watching/checkpoint.js";
+export {
+  effectOnSession,
+  type SessionEffect,
+  type WatchedSession,
+} from "./watching/session-effect.js";
+export type {
+  Checkpointed,
+  DisconnectedEvent,
+  GapEvent,
+  LogEvent,
+  ProgressEvent,
+  WatchEvent,
+} from "./watching/watch-event.js";
+export type { OnRevokedOptions, WatchOptions } from "./watching/watch-options.js";
 
 // For libraries
 export { systemClock, type Clock, type Timer } from "./base/clock.js";
-export type { EventTarget, RevocationEvent, Tenants } from "./base/event.js";
+export type {
+  EventTarget,
+  GapReason,
+  RevocationEvent,
+  RevocationGap,
+  Tenants,
+} from "./base/event.js";
 export type { Randomness } from "./base/random.js";
 export type { Revision } from "./base/revision.js";
 export type {

@@ -44,6 +44,8 @@ import type { ClientStatus } from "./reporting/client-status.js";
 import type { ValidateOptions } from "./validating/validate-options.js";
 import type { TenantScope } from "./validating/validation-input.js";
 import type { Validation } from "./validating/validation.js";
+import type { WatchEvent } from "./watching/watch-event.js";
+import { ON_REVOKED, type OnRevokedOptions, type WatchOptions } from "./watching/watch-options.js";
 
 /**
  * A client of the Coatcheck authority. It validates tokens from a local cache when possible, and
@@ -188,11 +190,23 @@ export interface SessionClient extends AsyncDisposable {
    */
   ready(options?: ReadyOptions): Promise<void>;
   /**
-   * Calls `listener` for each revocation event that this client receives or causes. The listener
-   * can miss events if the client loses its position in the revocation log. An error that the
-   * listener throws is logged and ignored. Returns a function that unsubscribes.
+   * Iterates over the revocation log, from `checkpoint` or from now. Each event is delivered at
+   * least once, or a `gap` event reports that some may have been missed. The watch starts with the
+   * iteration, reconnects by itself, and reads only as fast as you consume events.
+   *
+   * The iteration ends when `signal` aborts or the client is closed. It throws a
+   * {@link SessionAuthorityError} for the same persistent failures as `ready`. The call itself
+   * throws an {@link InvalidArgumentError} for a damaged checkpoint. Requires the `validator` or
+   * `admin` role.
    */
-  onRevoked(listener: (event: RevocationEvent) => void): () => void;
+  watch(options?: WatchOptions): AsyncIterableIterator<WatchEvent>;
+  /**
+   * Calls `listener` for each revocation event that this client receives or causes. If the client
+   * loses its position in the revocation log, it logs a warning and calls `onGap`. Events from
+   * before the client started are not delivered; use `watch` to resume after a restart. An error
+   * that a listener throws is logged and ignored. Returns a function that unsubscribes.
+   */
+  onRevoked(listener: (event: RevocationEvent) => void, options?: OnRevokedOptions): () => void;
   /**
    * Calls `listener` once when a session that this client found valid is revoked, is replaced, or
    * expires and can no longer be recovered. There is no limit on how late the listener is called,
@@ -372,13 +386,21 @@ class AuthorityClient implements SessionClient {
     });
   }
 
-  onRevoked(listener: (event: RevocationEvent) => unknown): () => void {
+  watch(options: WatchOptions = {}): AsyncIterableIterator<WatchEvent> {
+    return this.#core.watchers.watch(this.#scope.tenantIds, options);
+  }
+
+  onRevoked(
+    listener: (event: RevocationEvent) => unknown,
+    options: OnRevokedOptions = {},
+  ): () => void {
     readArgument(listener, "listener", callable);
+    const { onGap } = readOptions(options, ON_REVOKED);
     this.#core.watch.start();
     return this.#core.revocationListeners.add((event) => {
       const isMeant = event.tenantId === "" || isServed(this.#scope.tenantIds, event.tenantId);
       return isMeant ? listener(event) : undefined;
-    });
+    }, onGap);
   }
 
   onEnded(listener: (ended: EndedSession) => unknown): () => void {

@@ -76,6 +76,39 @@ export interface RevocationEvent {
 /** Why the authority could not resume the log from the client's position. */
 export type ResetReason = "unspecified" | "too-old" | "history-forked";
 
+/**
+ * Why events may have been missed. Later releases may add reasons.
+ *
+ * - `too-old`: the events have been trimmed from the log.
+ * - `history-forked`: the position is in a part of the log that Redis lost.
+ * - `new-generation`: Redis restarted or failed over, and may have lost events or sessions.
+ * - `other-deployment`: the position belongs to another deployment, or Redis lost all its data.
+ * - `position-refused`: the authority rejected the position as impossible.
+ * - `tenants-changed`: the position belongs to a watch of other tenants.
+ * - `late-start`: a partition could not be read when the watch began.
+ * - `unspecified`: the log position moved past events for any other reason.
+ */
+export type GapReason =
+  | "too-old"
+  | "history-forked"
+  | "new-generation"
+  | "other-deployment"
+  | "position-refused"
+  | "tenants-changed"
+  | "late-start"
+  | "unspecified";
+
+/** A part of the revocation log whose events may have been missed. */
+export interface RevocationGap {
+  /** Why events may have been missed. */
+  readonly reason: GapReason;
+  /**
+   * The end of the gap in each affected partition. Any session of those partitions may have ended
+   * up to that revision.
+   */
+  readonly revisions: readonly Revision[];
+}
+
 /** The revisions at which partitions restart after the client's position could not be resumed. */
 export interface Reset {
   readonly at: readonly Revision[];

@@ -3,6 +3,9 @@ import type { Randomness } from "../base/random.js";
 const DELAY_MIN_MS = 50;
 const DELAY_MAX_MS = 2_000;
 
+/** How long a stream must stay open before the reconnect backoff is reset, in ms. */
+export const STEADY_MS = 2_000;
+
 /**
  * Exponential backoff with a limit that doubles from 50 ms to 2 s. Each delay is a random fraction
  * of the limit (full jitter), because a failure usually disconnects many clients at once.

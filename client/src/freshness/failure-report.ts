@@ -41,11 +41,11 @@ export const LASTING: ReadonlySet<FailureCause> = new Set<FailureCause>([
 ]);
 
 /**
- * The number of consecutive Syncs that must fail before a cause counts as persistent. Each Sync
+ * The number of consecutive calls that must fail before a cause counts as persistent. Each call
  * goes to the next authority instance, and a single instance may not have reloaded its
  * configuration yet.
  */
-const LASTING_SYNCS_MIN = 3;
+export const LASTING_FAILURES_MIN = 3;
 
 /** The authority's limits on watch streams. No other name from a response is logged. */
 const WATCH_LIMITS = ["streams_per_peer_max", "watchers_max"];
@@ -79,7 +79,7 @@ export class FailureReport {
 
   /** The last Sync's error, if enough consecutive Syncs have failed for a persistent cause. */
   get lasting(): SessionAuthorityError | undefined {
-    return this.#lastingSyncs < LASTING_SYNCS_MIN ? undefined : this.#failing.get("sync");
+    return this.#lastingSyncs < LASTING_FAILURES_MIN ? undefined : this.#failing.get("sync");
   }
 
   /** Notes that a Sync failed, or that the stream ended. */
@@ -141,6 +141,7 @@ export class FailureReport {
   }
 }
 
-function causeOf(error: SessionAuthorityError): FailureCause {
+/** Returns the most specific cause of a failure. */
+export function causeOf(error: SessionAuthorityError): FailureCause {
   return error.connectionFailure ?? error.reason;
 }

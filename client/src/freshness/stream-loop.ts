@@ -4,11 +4,8 @@ import type { WatchMessage } from "../base/event.js";
 import { instantOf } from "../base/instant.js";
 import { retryAfterMsOf } from "../base/retry-after.js";
 import type { WatchStream } from "../transport/transport.js";
-import { Backoff, startOverPauseMs } from "./backoff.js";
+import { Backoff, startOverPauseMs, STEADY_MS } from "./backoff.js";
 import { isPositionRefused, type FreshnessContext } from "./freshness-context.js";
-
-/** How long a stream must stay open before the reconnect backoff is reset, in ms. */
-const STEADY_MS = 2_000;
 
 /** The state of one attempt to open a stream. In the state `over`, its callbacks are ignored. */
 type AttemptState =

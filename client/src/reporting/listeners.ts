@@ -12,7 +12,7 @@ export class Listeners<Event> {
   readonly #listeners = new Set<{ readonly listener: Listener<Event> }>();
   readonly #logger: Logger | undefined;
 
-  constructor(method: "onRevoked" | "onEnded", logger: Logger | undefined) {
+  constructor(method: "onRevoked" | "onGap" | "onEnded", logger: Logger | undefined) {
     this.#method = method;
     this.#logger = logger;
   }

@@ -67,9 +67,16 @@ export interface OpenWatch extends WatchStream {
   readonly retire: () => void;
 }
 
+interface WatchParts {
+  readonly client: RevocationServiceClient;
+  readonly ejector: Ejection;
+  /** The transport's open streams. The new stream is a member until it ends. */
+  readonly streams: Set<OpenWatch>;
+}
+
 /** Opens a watch stream, and reports to the ejector if its instance seems to have lost the store. */
 export function openWatch(
-  { client, ejector }: { readonly client: RevocationServiceClient; readonly ejector: Ejection },
+  { client, ejector, streams }: WatchParts,
   call: WatchCall,
   listener: WatchListener,
 ): OpenWatch {
@@ -80,6 +87,7 @@ export function openWatch(
   function end(error: SessionAuthorityError): void {
     if (isOver) return;
     isOver = true;
+    streams.delete(watch);
     stream.cancel();
     function report(): void {
       if (!isCancelled) listener.onEnd(error);
@@ -108,16 +116,19 @@ export function openWatch(
   stream.on("end", () => {
     end(connectionLost("WatchRevocations", "the authority closed the stream"));
   });
-  return {
+  const watch: OpenWatch = {
     cancel: () => {
       isCancelled = true;
       isOver = true;
+      streams.delete(watch);
       stream.cancel();
     },
     retire: () => {
       if (!isOver) listener.onMessage({ kind: "goaway", reconnectWithinMs: 0 });
     },
   };
+  streams.add(watch);
+  return watch;
 }
 
 /** Builds the error of a call whose connection is gone. */

@@ -18,6 +18,7 @@ import {
 import { CLIENT } from "#client/options/client-options.js";
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
 import { VALIDATE } from "#client/validating/validate-shapes.js";
+import { ON_REVOKED, WATCH } from "#client/watching/watch-options.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import {
@@ -220,7 +221,11 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
     },
   },
   ready: places({ signal: true }, (client, options) => client.ready(like(options))),
-  onRevoked: { listener: (client, value) => client.onRevoked(like(value)) },
+  watch: places(WATCH, (client, options) => client.watch(like(options))),
+  onRevoked: {
+    listener: (client, value) => client.onRevoked(like(value)),
+    ...places(ON_REVOKED, (client, options) => client.onRevoked(() => undefined, like(options))),
+  },
   onEnded: { listener: (client, value) => client.onEnded(like(value)) },
   tenant: { tenantId: (client, value) => client.tenant(like(value)) },
   validateAnyTenant: { token: (client, value) => client.validateAnyTenant(like(value)) },

@@ -1,0 +1,176 @@
+import type { GapReason, RevocationEvent, WatchMessage } from "../base/event.js";
+import {
+  compareRevisions,
+  isSameRevision,
+  PARTITION_COUNT,
+  type Revision,
+  type RevisionRange,
+} from "../base/revision.js";
+import type { WatchCall } from "../transport/transport.js";
+import { type Checkpoint, formatCheckpoint, shortDigest } from "./checkpoint.js";
+import type { GapEvent, LogEvent } from "./watch-event.js";
+
+type Found = LogEvent | GapEvent;
+
+/**
+ * Tracks one watcher's position in the log, and turns stream messages into events.
+ *
+ * Every checkpoint is a promise: a watch that resumes from it delivers each later event, or a gap.
+ * So the position never passes an event or a gap before that has been returned.
+ */
+export class LogCursor {
+  readonly #tenantIds: readonly string[];
+  #deploymentId: string;
+  #tenants: string;
+  #position: (Revision | undefined)[];
+  /** True once the consumer may have a checkpoint. A partition that starts later has a gap. */
+  #isPromised: boolean;
+  /** True if the authority refused the position. It stays in checkpoints until a stream opens. */
+  #isRefused = false;
+
+  /** An empty `tenantIds` means all of the caller's tenants. */
+  constructor(tenantIds: readonly string[], from: Checkpoint | undefined) {
+    this.#tenantIds = tenantIds;
+    this.#deploymentId = from?.deploymentId ?? "";
+    this.#tenants = from?.tenants ?? "";
+    this.#position = from === undefined ? noPosition() : [...from.position];
+    this.#isPromised = from !== undefined;
+  }
+
+  /** True if a partition without a position can still start without a gap. */
+  get isStarting(): boolean {
+    return !this.#isPromised && this.#position.includes(undefined);
+  }
+
+  /** Returns the checkpoint of the current position. */
+  checkpoint(): string {
+    this.#isPromised = true;
+    const position = this.#position;
+    return formatCheckpoint({
+      deploymentId: this.#deploymentId,
+      tenants: this.#tenants,
+      position,
+    });
+  }
+
+  /** Returns the fields of the request that resumes from the current position. */
+  request(): Pick<WatchCall, "position" | "deploymentId" | "tenantIds"> {
+    const position = this.#isRefused ? [] : this.#position.filter((at) => at !== undefined);
+    const deploymentId = position.length === 0 ? "" : this.#deploymentId;
+    return { position, deploymentId, tenantIds: this.#tenantIds };
+  }
+
+  /** Makes the next request start at the end of the log. Its `opened` message then has a gap. */
+  refuse(): void {
+    this.#isRefused = true;
+  }
+
+  /** Advances past a message, and returns its events and gaps in order. */
+  apply(message: WatchMessage): readonly Found[] {
+    switch (message.kind) {
+      case "opened":
+        return this.#open(message);
+      case "reset":
+        return this.#skipTo(message.reset.at, message.reset.reason);
+      case "batch":
+        return this.#advance(message.ranges, message.events);
+      case "progress":
+        return this.#advance(message.ranges, []);
+      case "goaway":
+        return [];
+    }
+  }
+
+  #open(opened: Extract<WatchMessage, { kind: "opened" }>): readonly Found[] {
+    const isOther = this.#deploymentId !== "" && this.#deploymentId !== opened.deploymentId;
+    const isLost = isOther || this.#isRefused;
+    const covered = this.#tenantIds.length > 0 ? this.#tenantIds : opened.coverage;
+    // An older authority does not report the tenants that it covers.
+    const tenants = covered === undefined ? this.#tenants : digestOf(covered);
+    const areTenantsOther = this.#tenants !== "" && this.#tenants !== tenants;
+    this.#deploymentId = opened.deploymentId;
+    this.#tenants = tenants;
+    this.#isRefused = false;
+    if (isLost) {
+      this.#position = noPosition();
+      return this.#skipTo(opened.position, isOther ? "other-deployment" : "position-refused");
+    }
+    if (!areTenantsOther) return this.#start(opened.position);
+    for (const at of opened.position) this.#position[at.partition] ??= at;
+    return this.#gap("tenants-changed", this.request().position);
+  }
+
+  /** Takes the first position of each partition that has none. */
+  #start(revisions: readonly Revision[]): readonly Found[] {
+    const first = revisions.filter(({ partition }) => this.#position[partition] === undefined);
+    for (const at of first) this.#position[at.partition] = at;
+    return this.#isPromised ? this.#gap("late-start", first) : [];
+  }
+
+  #advance(ranges: readonly RevisionRange[], events: readonly RevocationEvent[]): readonly Found[] {
+    return [
+      ...this.#start(ranges.map(({ fromExclusive }) => fromExclusive)),
+      ...this.#findGaps(ranges),
+      ...ranges.flatMap((range) => this.#deliver(range, events)),
+    ];
+  }
+
+  #findGaps(ranges: readonly RevisionRange[]): readonly Found[] {
+    const starts = ranges.map(({ fromExclusive }) => fromExclusive);
+    const holes = starts.filter((start) => this.#isAhead(start));
+    // Redis may have lost events between two generations, although the log continues (P-22). The
+    // position stays where it is, because the events of the range are still to be delivered.
+    const renewed = ranges
+      .filter(({ fromExclusive, through }) => through.generation > fromExclusive.generation)
+      .map(({ through }) => through);
+    return [...this.#skipTo(holes, "unspecified"), ...this.#gap("new-generation", renewed)];
+  }
+
+  #deliver({ through }: RevisionRange, events: readonly RevocationEvent[]): readonly Found[] {
+    const { partition } = through;
+    if (!this.#isAhead(through)) return [];
+    const own = events.filter(
+      ({ revision }) =>
+        revision.partition === partition &&
+        this.#isAhead(revision) &&
+        compareRevisions(revision, through) <= 0,
+    );
+    const found = own.map((event, index): LogEvent => {
+      const next = own[index + 1]?.revision;
+      // A revision is complete only after the last event that has it.
+      if (!isSameRevision(next, event.revision)) {
+        this.#position[partition] = next === undefined ? through : event.revision;
+      }
+      return { ...event, kind: kindOf(event), checkpoint: this.checkpoint() };
+    });
+    this.#position[partition] = through;
+    return found;
+  }
+
+  #skipTo(revisions: readonly Revision[], reason: GapReason): readonly Found[] {
+    for (const at of revisions) this.#position[at.partition] = at;
+    return this.#gap(reason, revisions);
+  }
+
+  #gap(reason: GapReason, revisions: readonly Revision[]): readonly Found[] {
+    if (revisions.length === 0) return [];
+    return [{ kind: "gap", reason, revisions, checkpoint: this.checkpoint() }];
+  }
+
+  #isAhead(revision: Revision): boolean {
+    const at = this.#position[revision.partition];
+    return at === undefined || compareRevisions(revision, at) > 0;
+  }
+}
+
+function noPosition(): undefined[] {
+  return Array.from({ length: PARTITION_COUNT }, () => undefined);
+}
+
+function digestOf(tenants: "*" | readonly string[]): string {
+  return shortDigest(JSON.stringify(tenants === "*" ? tenants : [...tenants].sort()));
+}
+
+function kindOf({ kind, trigger }: RevocationEvent): LogEvent["kind"] {
+  return kind === "changed" && trigger !== undefined && trigger !== "periodic" ? "rotated" : kind;
+}

@@ -1,0 +1,93 @@
+import type { SessionAuthorityError } from "../base/errors.js";
+import type { LogCursor } from "./log-cursor.js";
+import { LogReader, type ReaderParts } from "./log-reader.js";
+import type { WatchEvent } from "./watch-event.js";
+
+/** The stream is closed once this many events await the consumer. One message can add 256 more. */
+const BUFFERED_MAX = 1_024;
+
+type Step = IteratorResult<WatchEvent, undefined>;
+
+/**
+ * The iterator that `watch` returns. It is not a generator, because a generator's `return` would
+ * wait for a pending `next`, which can take for ever.
+ *
+ * The log itself is the queue of a slow consumer. When the buffer is full, the stream is closed, and
+ * it is reopened once the buffer is empty. Pausing the stream instead would make the authority drop
+ * it, and could fill the flow-control window of the connection that the cache's stream shares.
+ */
+export class Watcher implements AsyncIterableIterator<WatchEvent> {
+  readonly #reader: LogReader;
+  readonly #signals: readonly AbortSignal[];
+  #buffer: WatchEvent[] = [];
+  /** The calls of `next` that wait for an event. */
+  #waiting: (() => void)[] = [];
+  #failure: SessionAuthorityError | undefined;
+  #isDone = false;
+
+  /** Each of the `signals` ends the iteration. Nothing happens before the first `next`. */
+  constructor(parts: ReaderParts, cursor: LogCursor, signals: readonly AbortSignal[]) {
+    this.#signals = signals;
+    this.#reader = new LogReader(parts, cursor, {
+      deliver: (events) => {
+        this.#add(events);
+      },
+      fail: (error) => {
+        this.#failure = error;
+        this.#wake();
+      },
+    });
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async next(): Promise<Step> {
+    if (this.#signals.some(({ aborted }) => aborted)) this.#end();
+    while (!this.#isDone) {
+      const value = this.#buffer.shift();
+      if (value !== undefined) return { done: false, value };
+      if (this.#failure !== undefined) {
+        this.#end();
+        throw this.#failure;
+      }
+      await new Promise<void>((resolve) => {
+        this.#waiting.push(resolve);
+        // Adding the same listener again has no effect.
+        for (const signal of this.#signals) signal.addEventListener("abort", this.#end);
+        this.#reader.start();
+      });
+    }
+    return { done: true, value: undefined };
+  }
+
+  return(): Promise<Step> {
+    this.#end();
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  #add(events: readonly WatchEvent[]): void {
+    for (const event of events) {
+      // Any later event has a newer checkpoint.
+      if (this.#buffer.at(-1)?.kind === "progress") this.#buffer.pop();
+      this.#buffer.push(event);
+    }
+    if (this.#buffer.length >= BUFFERED_MAX) this.#reader.stop();
+    this.#wake();
+  }
+
+  #wake(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const wake of waiting) wake();
+  }
+
+  readonly #end = (): void => {
+    this.#isDone = true;
+    this.#buffer = [];
+    this.#reader.stop();
+    for (const signal of this.#signals) signal.removeEventListener("abort", this.#end);
+    this.#wake();
+  };
+}

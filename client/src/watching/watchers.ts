@@ -1,0 +1,48 @@
+import { setMaxListeners } from "node:events";
+
+import type { ValidationReply } from "../base/session.js";
+import type { ValidationCache } from "../cache/validation-cache.js";
+import { readOptions } from "../options/read-options.js";
+import { parseCheckpoint } from "./checkpoint.js";
+import { LogCursor } from "./log-cursor.js";
+import type { ReaderParts } from "./log-reader.js";
+import { noteValid } from "./session-effect.js";
+import type { WatchEvent } from "./watch-event.js";
+import { WATCH, type WatchOptions } from "./watch-options.js";
+import { Watcher } from "./watcher.js";
+
+/** Implements `watch` for one client. */
+export class Watchers {
+  readonly #parts: ReaderParts;
+  readonly #cache: ValidationCache;
+  readonly #closing = new AbortController();
+  #isUsed = false;
+
+  constructor(parts: ReaderParts, cache: ValidationCache) {
+    this.#parts = parts;
+    this.#cache = cache;
+    setMaxListeners(Infinity, this.#closing.signal);
+  }
+
+  /** Creates an iterator. An empty `tenantIds` means all of the caller's tenants. */
+  watch(tenantIds: readonly string[], options: WatchOptions): AsyncIterableIterator<WatchEvent> {
+    const { checkpoint, signal } = readOptions(options, WATCH);
+    const from = checkpoint === undefined ? undefined : parseCheckpoint(checkpoint);
+    if (!this.#isUsed) {
+      for (const { facts } of this.#cache.entries()) noteValid(facts.session, facts.asOf);
+      this.#isUsed = true;
+    }
+    const signals = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
+    return new Watcher(this.#parts, new LogCursor(tenantIds, from), signals);
+  }
+
+  /** Records a validation for `effectOnSession`. A client that never watches is spared the cost. */
+  onAnswer({ outcome, session, asOf }: ValidationReply): void {
+    if (this.#isUsed && outcome === "valid" && session && asOf) noteValid(session, asOf);
+  }
+
+  /** Ends all iterators, including those that are created later. */
+  close(): void {
+    this.#closing.abort();
+  }
+}
