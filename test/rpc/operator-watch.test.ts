@@ -1,6 +1,9 @@
 // Tests the output of `coatcheck watch` while it runs.
 
 import { randomUUID } from "node:crypto";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 
 import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
@@ -10,6 +13,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { createAuthority } from "../../fixtures/authority.js";
 import { type Child, startChild, startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
+import { freePort } from "../../fixtures/free-port.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 import { boundStore, storeUnderTest } from "../../fixtures/wrapped-store.js";
 import { runOperator } from "../support/operator.js";
@@ -55,6 +59,13 @@ describe("coatcheck watch", () => {
     expect(watching.stdout).not.toContain(`${tenantId}-b`);
   });
 
+  it("exits with 3 if the authority cannot be reached at the start", async () => {
+    const watching = startAt(`127.0.0.1:${await freePort()}`, "watch");
+
+    expect(await watching.exited).toMatchObject({ code: 3 });
+    expect(watching.stderr).toMatch(/^UNAVAILABLE connection-refused: /);
+  });
+
   it("is listed among the watchers while it runs", async () => {
     const watching = start("watch");
     await watching.waitForLine(/watching/);
@@ -66,6 +77,51 @@ describe("coatcheck watch", () => {
     expect(JSON.parse(stdout)).toContainEqual(
       expect.objectContaining({ client: "coatcheck-cli", streaming: true }),
     );
+  });
+});
+
+describe("coatcheck watch --checkpoint", () => {
+  let folder = "";
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), "coatcheck-watch-"));
+  });
+
+  afterEach(() => {
+    rmSync(folder, { recursive: true });
+  });
+
+  it("prints what it missed while it was dead, with the target as fields", async () => {
+    const path = join(folder, "checkpoint");
+    const args = ["--json", "watch", "--tenant", tenantId, "--checkpoint", path, "--limit", "1"];
+    const killed = start(...args);
+    await eventually(() => existsSync(path));
+    await killed.kill();
+    const sessionId = await create();
+    await api.revokeSubject({ tenantId, scope: { $case: "exceptSessionId", value: sessionId } });
+    await api.revoke({ target: { $case: "sessionId", value: sessionId } });
+
+    const env = { COATCHECK_TARGET: authority.address };
+    const runs = [await runOperator(args, env), await runOperator(args, env)];
+
+    expect(runs.map(({ stdout }) => JSON.parse(stdout) as unknown)).toMatchObject([
+      {
+        target: `subject alice except ${sessionId}`,
+        ...{ target_kind: "subject", subject: "alice", except_session_ids: [sessionId] },
+      },
+      { target: `session ${sessionId}`, target_kind: "session", session_id: sessionId },
+    ]);
+  });
+
+  it.each([
+    ["damaged", /^Cannot resume from .*damaged: the file is damaged/],
+    ["missing/file", /^Cannot write the checkpoint file .*ENOENT/],
+  ])("exits with 2 for the file %s", async (name, message) => {
+    writeFileSync(join(folder, "damaged"), "ccw1.");
+    const watching = start("watch", "--checkpoint", join(folder, name));
+
+    expect(await watching.exited).toMatchObject({ code: 2 });
+    expect(watching.stderr).toMatch(message);
   });
 });
 
