@@ -6,7 +6,7 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import type { WatchedSession } from "@coatcheck/client";
 
 /** The topics of one session. They outlive its connections. No token is stored. */
-export interface Subscriber extends WatchedSession {
+interface Subscriber extends WatchedSession {
   readonly topics: readonly string[];
 }
 

@@ -11,6 +11,7 @@ import type { Store } from "#server/store/store.js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { createAuthority } from "../../fixtures/authority.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { type Child, startChild, startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { freePort } from "../../fixtures/free-port.js";
@@ -64,6 +65,20 @@ describe("coatcheck watch", () => {
 
     expect(await watching.exited).toMatchObject({ code: 3 });
     expect(watching.stderr).toMatch(/^UNAVAILABLE connection-refused: /);
+  });
+
+  it("exits with 1 for an unknown caller", async () => {
+    const key = newServiceKey();
+    const file = new ConfigurationOnDisk(
+      callersSection([{ name: "ops", roles: ["admin"], tenants: "*", key }]),
+    );
+    const guarded = await createAuthority({ configurationPath: file.path });
+    const run = await runOperator(["--target", guarded.address, "watch"]);
+    await guarded.close();
+    file.remove();
+
+    expect(run).toMatchObject({ code: 1, stdout: "" });
+    expect(run.stderr).toMatch(/^UNAUTHENTICATED CALLER_UNKNOWN: /);
   });
 
   it("is listed among the watchers while it runs", async () => {

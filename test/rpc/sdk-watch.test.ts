@@ -151,6 +151,29 @@ it("reports an outage, and then delivers the events that happened during it", as
   expect([(await next(watch)).kind, (await next(watch)).kind]).toEqual(["connected", "revoked"]);
 });
 
+it("leaves a dead connection together with the cache's stream", async () => {
+  const { address, port } = await start({ maxStalenessMs: 1_000 });
+  const network = await startCutProxy({ targetPort: port });
+  onTestFinished(() => network.close());
+  const client = connect(network.address);
+  await client.ready();
+  await eventually(() => client.status().isStreaming);
+  const watch = client.watch();
+  await next(watch);
+  const { streamsOpened } = client.status().counters;
+
+  network.abandon();
+  await connect(address).revokeSubject("alice");
+
+  // Keepalive alone would take 30 s.
+  await eventually(() => client.status().counters.streamsOpened > streamsOpened, {
+    timeoutMs: 20_000,
+  });
+  let event = await next(watch);
+  while (event.kind.endsWith("connected")) event = await next(watch);
+  expect(event.kind).toBe("revoked");
+});
+
 it("ends when its signal aborts or the client closes, and closes its stream", async () => {
   const authority = await start();
   const client = connect(authority.address);
