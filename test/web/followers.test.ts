@@ -3,6 +3,7 @@ import { createServer, type Server } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
 
+import type { SessionClient } from "@coatcheck/client";
 import { coatcheck as forFastify } from "@coatcheck/client/fastify";
 import { coatcheck as forFetch, type SessionEnv } from "@coatcheck/client/fetch";
 import { coatcheck as forNode, type RequestSession } from "@coatcheck/client/http";
@@ -24,17 +25,38 @@ async function logIn() {
   return { sessions, cookie, followers: () => sessions.status().followers };
 }
 
+function stream(coatcheck: RequestSession): Response {
+  coatcheck.follow();
+  return new Response(new ReadableStream());
+}
+
+function serveFetch(fetch: (request: Request) => unknown): Server {
+  return createAdaptorServer({ fetch, overrideGlobalObjects: false }) as Server;
+}
+
+/** Servers that follow the session of every request and never end a response. */
+const STREAMING: Record<string, (sessions: SessionClient) => Server> = {
+  Node: (sessions) =>
+    createServer((request, response) => {
+      forNode(sessions)
+        .open(request, response)
+        .then(
+          (coatcheck) => coatcheck?.follow(),
+          () => response.destroy(),
+        );
+    }),
+  Hono: (sessions) =>
+    serveFetch(
+      new Hono<SessionEnv>().use(forFetch(sessions)).get("/", (c) => stream(c.var.coatcheck)).fetch,
+    ),
+  "the Fetch API": (sessions) =>
+    serveFetch(forFetch(sessions).wrap((_request, coatcheck) => stream(coatcheck))),
+};
+
 describe("no follower is left behind", () => {
-  it("by requests that wait behind a stream on one connection", async () => {
+  it.for(Object.entries(STREAMING))("by pipelined requests in %s", async ([, start]) => {
     const { sessions, cookie, followers } = await logIn();
-    const auth = forNode(sessions);
-    const server = createServer((request, response) => {
-      auth.open(request, response).then(
-        (coatcheck) => coatcheck?.follow(),
-        () => response.destroy(),
-      );
-    });
-    const { port, close } = await serve(server);
+    const { port, close } = await serve(start(sessions));
     onTestFinished(close);
     const socket = connect(port, "127.0.0.1");
     socket.write(`GET / HTTP/1.1\r\nhost: shop\r\ncookie: ${cookie}\r\n\r\n`.repeat(3));
@@ -42,7 +64,7 @@ describe("no follower is left behind", () => {
 
     socket.destroy();
 
-    await eventually(() => followers() < 3);
+    await eventually(() => followers() === 0);
     expect(followers()).toBe(0);
   });
 
@@ -65,7 +87,7 @@ describe("no follower is left behind", () => {
 
     const { signal } = (await left).follow();
 
-    expect([signal.aborted, followers()]).toEqual([false, 0]);
+    expect([signal.reason, followers()]).toEqual([{ kind: "unavailable", reason: "cancelled" }, 0]);
   });
 
   it.for([{}, { upgrade: "websocket" }])(

@@ -1,8 +1,9 @@
-import { createSessionClient, type SessionClient } from "@coatcheck/client";
-import { describe, expect, it, onTestFinished, vi } from "vitest";
-
 import { resolveOptions } from "#client/options/client-options.js";
 import { createGrpcTransport } from "#client/transport/grpc-transport.js";
+import { EventEmitter, once } from "node:events";
+
+import { createSessionClient, type SessionClient } from "@coatcheck/client";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
@@ -55,9 +56,7 @@ async function openReader(maxStalenessMs = 30_000) {
     ...names,
     deadlineMs: 30_000,
     transport: {
-      sync: real.sync.bind(real),
-      watch: real.watch.bind(real),
-      close: real.close.bind(real),
+      ...real,
       async validate(call, options) {
         const reply = await real.validate(call, options);
         link.calls += 1;
@@ -82,6 +81,24 @@ async function openReader(maxStalenessMs = 30_000) {
 }
 
 describe("the version cookie", () => {
+  it("gives no stale read when two instances take turns to write at full speed", async () => {
+    const { authority, sessions, clock } = await openSite(onNode);
+    const clients = [sessions, connect(authority.address, clock)];
+    const browser = new Browser(
+      await Promise.all(clients.map((client) => startApplication(onNode, client, {}))),
+    );
+    await browser.logIn();
+    const stale: number[] = [];
+
+    for (let round = 0; round < 200; round += 1) {
+      await browser.post((coatcheck) => coatcheck.update({ set: { cart: String(round) } }));
+      for (const cart of [await cartOf(browser), await cartOf(browser)])
+        if (cart !== String(round)) stale.push(round);
+    }
+
+    expect(stale).toEqual([]);
+  });
+
   it("causes no reread if it is foreign, malformed or already satisfied", async () => {
     const { sessions, reader, browser, link, id, hint } = await openReader();
     const foreign = (await sessions.create({ subject: "bob" })).session.sessionId;
@@ -128,8 +145,8 @@ describe("the version cookie", () => {
   it("does not settle for a validation that was sent before the write", async () => {
     const { reader, browser, link, write } = await openReader();
     await reader.ready();
-    let release = (): void => undefined;
-    const held = new Promise<void>((resolve) => (release = resolve));
+    const replies = new EventEmitter();
+    const held = once(replies, "release");
     link.onReply = () => held;
     const early = browser.get("user");
     await vi.waitUntil(() => link.calls === 1);
@@ -137,7 +154,7 @@ describe("the version cookie", () => {
 
     const late = cartOf(browser);
     await vi.waitUntil(() => reader.status().counters.misses === 2);
-    release();
+    replies.emit("release");
 
     expect(await late).toBe("hat");
     expect((await early).is).toBe("200 ada");

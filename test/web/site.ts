@@ -25,8 +25,6 @@ import { onNode, WEB_FRAMEWORKS } from "./frameworks/http.js";
 /** Every framework that has an adapter, by name. */
 export const FRAMEWORKS = Object.entries({ ...WEB_FRAMEWORKS, Node: onNode, "grpc-js": onGrpc });
 
-const ADDRESS = "https://shop.example";
-
 type Handler = (coatcheck: RequestSession) => unknown;
 
 /** The handlers of the requests under way, by the names in their headers. */
@@ -111,12 +109,15 @@ interface Answer extends Pick<Begun, "cookies" | "retryAfter" | "cacheControl" |
 export class Browser {
   readonly #instances: readonly Served[];
   readonly #jar: CookieJar;
+  readonly #address: string;
   #sent = 0;
 
   constructor(
     instances: readonly Served[],
     jar = new CookieJar(undefined, { prefixSecurity: "strict" }),
+    address = "https://shop.example",
   ) {
+    this.#address = address;
     this.#instances = instances;
     this.#jar = jar;
   }
@@ -127,16 +128,18 @@ export class Browser {
   }
 
   cookie(name: string, path = "/"): string {
-    return this.#jar.getCookiesSync(ADDRESS + path).find(({ key }) => key === name)?.value ?? "";
+    return (
+      this.#jar.getCookiesSync(this.#address + path).find(({ key }) => key === name)?.value ?? ""
+    );
   }
 
   store(cookie: string): void {
-    this.#jar.setCookieSync(cookie, ADDRESS);
+    this.#jar.setCookieSync(cookie, this.#address);
   }
 
   /** Makes a browser with the cookies of now: a thief's, or that of a request which is under way. */
   copy(): Browser {
-    return new Browser(this.#instances, this.#jar.cloneSync());
+    return new Browser(this.#instances, this.#jar.cloneSync(), this.#address);
   }
 
   async begin(
@@ -145,7 +148,7 @@ export class Browser {
   ): Promise<Begun> {
     const name = randomUUID();
     if (handler !== undefined) handlers.set(name, handler);
-    const cookie = this.#jar.getCookieStringSync(ADDRESS + path);
+    const cookie = this.#jar.getCookieStringSync(this.#address + path);
     const instance =
       this.#instances[this.#sent++ % this.#instances.length] ?? expect.fail("no instance");
     const begun = await instance.send({

@@ -9,4 +9,5 @@ export type {
   RequestSession,
   StartOptions,
 } from "../web/request-session.js";
+export { forwardingHeaders } from "../web/session-actions.js";
 export type { CookieOptions } from "../web/session-cookies.js";

@@ -8,6 +8,7 @@ import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
 import { isKnownToPass, refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
 
+export { relayFormPost } from "../web/node-http.js";
 export * from "./common.js";
 
 declare global {
@@ -68,11 +69,19 @@ export function coatcheck(
   async function open(request: Marked, response: Response): Promise<Visit> {
     useDictionaryMode(request);
     useDictionaryMode(response);
-    const { method, header, onEnd } = describeRequest(request, response);
+    const {
+      method,
+      ipAddress,
+      isTransport = false,
+      header,
+      onEnd,
+    } = describeRequest(request, response);
     const visit = await gate.open({
       native: request,
       method,
-      ipAddress: request.ip,
+      // Socket.IO runs middleware outside Express, on a request that has no `ip`.
+      ipAddress: request.ip ?? ipAddress,
+      isTransport,
       header,
       form: (): unknown => request.body,
       onEnd,
@@ -83,7 +92,7 @@ export function coatcheck(
   }
 
   async function refuse(refusal: SessionRefusal, request: Request, response: Response) {
-    if (onRefusal === undefined) sendRefusal(refusal, response);
+    if (onRefusal === undefined || !Reflect.has(response, "status")) sendRefusal(refusal, response);
     else await onRefusal(refusal, request, response.status(refusal.status).set(refusal.headers));
   }
 

@@ -2,7 +2,11 @@ import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastif
 
 import type { SessionClient } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import { describeRequest, writeHeadersInTime } from "../web/node-http.js";
+import {
+  describeRequest,
+  relayFormPost as relayRaw,
+  writeHeadersInTime,
+} from "../web/node-http.js";
 import type { RequestSession } from "../web/request-session.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
 
@@ -81,6 +85,20 @@ export function coatcheck(
     [Symbol.for("skip-override")]: true,
     [Symbol.for("fastify.display-name")]: "coatcheck",
   });
+}
+
+/**
+ * The `onRequest` hook for an identity provider's `form_post` callback. It answers a cross-origin
+ * form with a page that posts the same form again from your own origin, so that the browser sends
+ * its cookies. Any site can make a browser post to that route, so the handler must check the
+ * provider's `state`.
+ */
+export function relayFormPost(
+  request: FastifyRequest,
+  reply: FastifyReply,
+  done: () => void,
+): void {
+  relayRaw(request.raw, reply.raw, done);
 }
 
 async function enforce(visit: Visit, rule?: Rule): Promise<void> {

@@ -1,6 +1,8 @@
 import type { SessionClient } from "../session-client.js";
-import { copyResponse, peekForm } from "../web/fetch-messages.js";
+import { copyResponse, headerReader, peekForm } from "../web/fetch-messages.js";
+import { needsRelay, relayResponse } from "../web/form-post.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
+import { onNodeEnd } from "../web/node-http.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
@@ -39,6 +41,7 @@ export interface SessionEnv {
 /** The part of Hono's context that is used here. */
 interface Context {
   readonly req: { readonly raw: Request };
+  readonly env?: unknown;
   readonly error: Error | undefined;
   res: Response | undefined;
   set(key: "coatcheck", value: RequestSession): void;
@@ -77,8 +80,12 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
   const gate = new SessionGate(sessions, options);
   const visits = new WeakMap<Context, Visit>();
 
-  async function serve(request: Request, answer: (visit: Visit) => Answer): Promise<Response> {
-    const { visit, deliver, end } = await open(gate, request);
+  async function serve(
+    request: Request,
+    env: unknown,
+    answer: (visit: Visit) => Answer,
+  ): Promise<Response> {
+    const { visit, deliver, end } = await open(gate, request, env);
     try {
       return deliver(await answer(visit));
     } catch (error) {
@@ -109,7 +116,9 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
         }
         return context.res ?? Response.error();
       }
-      const response = await (known === undefined ? serve(request, answer) : answer(known));
+      const response = await (known === undefined
+        ? serve(request, context.env, answer)
+        : answer(known));
       // Clear `res` first, or Hono would copy the previous response's headers over the new ones.
       context.res = undefined;
       context.res = response;
@@ -119,7 +128,7 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
   const wrap: FetchSessions["wrap"] =
     (handler) =>
     async (request, ...rest) =>
-      await serve(request, ({ refusal, coatcheck }) =>
+      await serve(request, rest[0], ({ refusal, coatcheck }) =>
         refusal === undefined ? handler(request, coatcheck, ...rest) : onRefusal(refusal, request),
       );
 
@@ -127,9 +136,25 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
 }
 
 /**
+ * Handles the first step of an identity provider's `form_post` callback. For a cross-origin form,
+ * it returns a page that posts the same form again from your own origin, so that the browser sends
+ * its cookies. For other requests, it returns `undefined` and leaves the body unread.
+ *
+ * Call it before the session middleware, and only on the callback's route: any site can make a
+ * browser post to that route, so the handler must check the provider's `state`.
+ */
+export async function relayFormPost(request: Request): Promise<Response | undefined> {
+  if (!needsRelay({ method: request.method, header: headerReader(request) })) return undefined;
+  const { body, ...init } = await relayResponse(
+    (request.body as ReadableStream<Uint8Array> | null) ?? [],
+  );
+  return new Response(body, init);
+}
+
+/**
  * Checks a request with the gate. The request counts as ended when the response body has been sent.
  */
-async function open(gate: SessionGate<Request>, request: Request) {
+async function open(gate: SessionGate<Request>, request: Request, env: unknown) {
   let listeners: (() => void)[] | undefined = [];
   function end(): void {
     for (const listener of listeners ?? []) listener();
@@ -139,18 +164,18 @@ async function open(gate: SessionGate<Request>, request: Request) {
     native: request,
     method: request.method,
     ipAddress: undefined,
-    header: (name) =>
-      request.headers.get(name) ?? (name === "host" ? new URL(request.url).host : undefined),
+    header: headerReader(request),
     form: async () => await peekForm(request),
     onEnd: (listener) => {
       if (listeners === undefined) listener();
-      else listeners.push(listener);
+      // The body of a pipelined response is never read or cancelled if its connection closes first.
+      else if (listeners.push(listener) === 1) onNodeEnd(env, end);
     },
   });
   function deliver(response: Response): Response {
     // The response to a WebSocket handshake cannot be copied.
     if (response.status < 200) return response;
-    // A WebSocket outlives Hono's placeholder response, so its handler must close its own `follow`.
+    // A WebSocket outlives Hono's placeholder response, so the end of that response ends nothing.
     const isUpgraded =
       request.headers.has("upgrade") && response.status === 200 && response.body === null;
     const mayFollow = visit.coatcheck.session !== undefined || listeners?.length !== 0;

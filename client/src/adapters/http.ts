@@ -1,15 +1,20 @@
-import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
 import { errorClassOf } from "../base/errors.js";
 import type { SessionClient } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import { describeRequest, sendRefusal, writeHeadersInTime } from "../web/node-http.js";
+import {
+  describeRequest,
+  refuseHandshake,
+  sendRefusal,
+  writeHeadersInTime,
+} from "../web/node-http.js";
 import type { RequestSession } from "../web/request-session.js";
 import { refusalOf, SessionGate } from "../web/session-gate.js";
 
 export type { GateRequest } from "../web/gate-parts.js";
-export { sendRefusal } from "../web/node-http.js";
+export { relayFormPost, sendRefusal } from "../web/node-http.js";
 export { type ResponseHeaders, SessionGate, type Visit } from "../web/session-gate.js";
 export * from "./common.js";
 
@@ -57,9 +62,6 @@ export function coatcheck(
       return undefined;
     },
     async upgrade(request, socket, rule = {}) {
-      // Node removes its error listener on an upgrade, and an unhandled error would crash the
-      // process.
-      socket.on("error", () => socket.destroy());
       try {
         const visit = await gate.open(describeRequest(request, socket));
         // The WebSocket library writes the response, so no cookie can be set after this point.
@@ -80,12 +82,4 @@ export function coatcheck(
       return undefined;
     },
   };
-}
-
-function refuseHandshake(socket: Duplex, status: number, headers: Record<string, string>): void {
-  const head = [
-    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}`,
-    ...Object.entries({ ...headers, connection: "close" }).map((pair) => pair.join(": ")),
-  ];
-  socket.end(`${head.join("\r\n")}\r\n\r\n`, () => socket.destroy());
 }

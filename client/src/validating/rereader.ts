@@ -52,7 +52,7 @@ export class Rereader {
     if (this.#debtMs(asked) > (WASTED_BURST - 1) * WASTED_EVERY_MS) return first;
 
     // Give up while the first result is still usable, so that a hint cannot cause a failure.
-    const { holdsForMs = 0 } = validation;
+    const { holdsForMs } = validation;
     const usableMs = holdsForMs > 0 ? holdsForMs : boundMs() - validation.ageMs;
     const limit = AbortSignal.timeout(Math.max(0, Math.floor(usableMs / 2)));
     const signal =

@@ -21,8 +21,9 @@ export async function admit<Native>(
   const { csrf, whenUnavailable } = parts.options;
   // A WebSocket handshake is a GET that can lead to state changes, and its response cannot set
   // cookies.
-  const isHandshake = request.header("upgrade")?.toLowerCase() === "websocket";
-  const isUnsafe = !SAFE_METHODS.has(request.method);
+  const { isTransport = false } = request;
+  const isHandshake = isTransport || request.header("upgrade")?.toLowerCase() === "websocket";
+  const isUnsafe = !isTransport && !SAFE_METHODS.has(request.method);
   const isForgeable =
     cookies !== undefined && (isUnsafe || isHandshake) && csrf?.exempt?.(request.native) !== true;
   if (isForgeable && isCrossOrigin(request.header, csrf?.trustedOrigins ?? [])) {
@@ -75,6 +76,7 @@ async function exchange<Native>(state: VisitState<Native>, importedId: string): 
       return;
     }
     state.adopt(exchanged);
+    state.cookies?.clearExchanged(state.request.header("host"));
     state.cookies?.onlyWhile(state.follow());
   } catch (thrown) {
     const { reason, retryAfterMs = 0 } = toSessionAuthorityError(thrown);

@@ -4,6 +4,12 @@
  */
 const FORM_BYTES_MAX = 65_536;
 
+/** Returns a reader for a request's headers, in which `host` defaults to the URL's host. */
+export function headerReader(request: Request): (name: string) => string | undefined {
+  return (name) =>
+    request.headers.get(name) ?? (name === "host" ? new URL(request.url).host : undefined);
+}
+
 /** Reads the fields at the beginning of a URL-encoded form, and leaves the body to the handler. */
 export async function peekForm(request: Request): Promise<Record<string, string>> {
   const type = request.headers.get("content-type") ?? "";

@@ -50,6 +50,13 @@ export interface GateOptions<Native> {
    */
   readonly binding?: (request: Native) => PresentedBinding;
   /**
+   * Return `true` if the request comes from one of your own services. The adapter then checks the
+   * session against the device data that `forwardingHeaders` added, instead of that service's own
+   * address and user agent. Authenticate the caller here, because a thief could forge that data. By
+   * default, forwarded device data is ignored.
+   */
+  readonly trustForwardedBinding?: (request: Native) => boolean;
+  /**
    * What to do with a request whose token cannot be checked. `"refuse"`, the default, responds with
    * 503 on every route. `"continue"` responds with 503 only on routes that require a session. Other
    * routes then run without a session, and can read the reason from `validation`.
@@ -155,6 +162,7 @@ export function readGateOptions<Native>(given: GateOptions<Native>): GateOptions
     clientId: name,
     tenantId: callback(),
     binding: callback(),
+    trustForwardedBinding: callback(),
     whenUnavailable: oneOf({ refuse: true, continue: true }),
     logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
     clock: withMethods<Clock>("a Clock", ["monotonicMs"]),

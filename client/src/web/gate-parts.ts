@@ -14,6 +14,12 @@ export interface GateRequest<Native> {
   readonly method: string;
   /** The IP address that the request came from, if known. */
   readonly ipAddress: string | undefined;
+  /**
+   * Set this to `true` for a request that only carries a long-lived connection, as in Socket.IO's
+   * long polling. Like a WebSocket handshake, it has its origin checked, needs no CSRF token and
+   * never replaces the session token.
+   */
+  readonly isTransport?: boolean;
   /** Returns a request header by its lower-case name. */
   readonly header: (name: string) => string | undefined;
   /** Returns the parsed form body, or a promise of it. It is called only to find a CSRF token. */

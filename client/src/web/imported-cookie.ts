@@ -20,7 +20,7 @@ export interface ImportedCookie {
   readonly keep?: boolean;
   /**
    * The `Domain` attribute of the old cookie, if it has one. The adapter needs it to clear the
-   * cookie, unless it equals `cookie.domain`.
+   * cookie. If several hosts share the login, also set `cookie.domain`, which is the default here.
    */
   readonly domain?: string;
 }
@@ -43,14 +43,22 @@ export function unsignedId(value: string, secrets: readonly Secret[]): string | 
 
 /**
  * Returns the `Set-Cookie` values that delete the old store's cookie. A request does not show a
- * cookie's attributes, so there is a value for each scope that the old cookie may have.
+ * cookie's attributes, so there is a value for each scope that the old cookie may have. If no
+ * domain is configured, these include the domains of `host`.
  */
-export function clearImported(imported: ImportedCookie, cookie: CookieOptions = {}): string[] {
+export function clearImported(
+  imported: ImportedCookie,
+  cookie: CookieOptions = {},
+  host = "",
+): string[] {
   const { secure = true, partitioned = false, sameSite } = cookie;
   const cleared = { name: imported.name, value: "", path: "/", secure, maxAge: 0 };
-  const domains = new Set([imported.domain, imported.domain ?? cookie.domain]);
-  return [...domains].flatMap((domain) =>
-    [...new Set([false, partitioned])].map((isPartitioned) =>
+  const domains =
+    (imported.domain ?? cookie.domain) === undefined
+      ? [undefined, ...domainsOf(host)]
+      : new Set([imported.domain ?? cookie.domain, imported.domain]);
+  return [...new Set([false, partitioned])].flatMap((isPartitioned) =>
+    [...domains].map((domain) =>
       stringifySetCookie({
         ...cleared,
         ...(domain !== undefined && { domain }),
@@ -60,4 +68,14 @@ export function clearImported(imported: ImportedCookie, cookie: CookieOptions = 
       }),
     ),
   );
+}
+
+/** Returns up to three parent domains of a `Host` header, and none for an IP address. */
+function domainsOf(host: string): string[] {
+  const labels = host.toLowerCase().replace(/:\d+$/, "").split(".");
+  const isName = labels.every((label) => /^(?!-)[\da-z-]{1,63}(?<!-)$/.test(label));
+  if (!isName || /^\d+$/.test(labels.at(-1) ?? "")) return [];
+  return [2, 3, 4]
+    .filter((count) => count <= labels.length)
+    .map((count) => labels.slice(-count).join("."));
 }

@@ -1,8 +1,10 @@
-import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Duplex } from "node:stream";
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
+import { type ParsedUrlQueryInput, stringify } from "node:querystring";
+import { type Duplex, Readable } from "node:stream";
 
 import onHeaders from "on-headers";
 
+import { needsRelay, relayResponse } from "./form-post.js";
 import type { GateRequest } from "./gate-parts.js";
 import type { SessionRefusal } from "./refusal.js";
 import type { Visit } from "./session-gate.js";
@@ -16,13 +18,21 @@ export function describeRequest(
   end: ServerResponse | Duplex,
 ): GateRequest<IncomingMessage> {
   const { headers, socket } = request;
+  const isUpgrade = !isHttpResponse(end);
+  // Node removes its error listener on an upgrade, and an unhandled error would crash the process.
+  if (isUpgrade) socket.on("error", () => socket.destroy());
+  // Engine.IO, the transport of Socket.IO, adds this property before it runs its middleware.
+  const isTransport = typeof Reflect.get(request, "_query") === "object";
   return {
     native: request,
     method: request.method ?? "",
     ipAddress: socket.remoteAddress,
+    isTransport,
     header: (name) =>
       (headers[name] ?? (name === "host" ? headers[":authority"] : undefined))?.toString(),
     onEnd: (listener) => {
+      // A connection that starts with long polling outlives its first request.
+      if (isTransport && !isUpgrade) return;
       // Watch the socket as well as the response. An HTTP/2 response is never `destroyed`, and a
       // pipelined response that is still queued never emits `close`.
       function onClose(): void {
@@ -36,8 +46,31 @@ export function describeRequest(
   };
 }
 
+/**
+ * Listens for the end of the Node request behind a Fetch API request. `bindings` is the handler's
+ * second argument, in which `@hono/node-server` passes that request. Other values are ignored.
+ */
+export function onNodeEnd(bindings: unknown, listener: () => void): void {
+  const { incoming, outgoing } = (bindings ?? {}) as {
+    incoming?: IncomingMessage;
+    outgoing?: ServerResponse;
+  };
+  if (incoming instanceof Readable)
+    describeRequest(incoming, outgoing ?? incoming.socket).onEnd(listener);
+}
+
+/** False for an upgraded socket, and for the stand-in that Engine.IO passes with a handshake. */
+function isHttpResponse(end: object): boolean {
+  return "hasHeader" in end;
+}
+
 /** Adds the cookies just before the headers are sent, so that no handler can overwrite them. */
 export function writeHeadersInTime(visit: Visit, response: ServerResponse): void {
+  if (!isHttpResponse(response)) {
+    // The WebSocket library writes the response, so no cookie can be set.
+    visit.writeHeaders(new Headers());
+    return;
+  }
   onHeaders(response, () => {
     visit.writeHeaders({
       has: (name) => response.hasHeader(name),
@@ -52,6 +85,58 @@ export function writeHeadersInTime(visit: Visit, response: ServerResponse): void
 
 /** Sends a refusal as a JSON response with its status and headers. */
 export function sendRefusal(refusal: SessionRefusal, response: ServerResponse): void {
+  if (!isHttpResponse(response) && response.socket !== null) {
+    refuseHandshake(response.socket, refusal.status, refusal.headers);
+    return;
+  }
   response.writeHead(refusal.status, { ...refusal.headers, "content-type": "application/json" });
   response.end(JSON.stringify(refusal));
+}
+
+/** Responds to a WebSocket handshake with an error, and closes its connection. */
+export function refuseHandshake(
+  socket: Duplex,
+  status: number,
+  headers: Record<string, string>,
+): void {
+  const head = [
+    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}`,
+    ...Object.entries({ ...headers, connection: "close" }).map((pair) => pair.join(": ")),
+  ];
+  socket.end(`${head.join("\r\n")}\r\n\r\n`, () => socket.destroy());
+}
+
+/**
+ * Middleware for an identity provider's `form_post` callback. It answers a cross-origin form with a
+ * page that posts the same form again from your own origin, so that the browser sends its cookies.
+ * Other requests go to `next`.
+ *
+ * Register it before the session middleware, and only on the callback's route: any site can make a
+ * browser post to that route, so the handler must check the provider's `state`.
+ */
+export function relayFormPost(
+  request: IncomingMessage,
+  response: ServerResponse,
+  next: () => void,
+): void {
+  if (!needsRelay(describeRequest(request, response))) {
+    next();
+    return;
+  }
+  relayResponse(bodyOf(request))
+    .then(({ status, headers, body }) => {
+      // Discard the rest of a form that is too large.
+      request.resume();
+      response.writeHead(status, headers).end(body);
+    })
+    // The client disconnected while it was sending the form.
+    .catch(() => response.destroy());
+}
+
+/** Returns a request's body, which a body parser may have consumed already. */
+function bodyOf(request: IncomingMessage & { body?: unknown }): AsyncIterable<Buffer> | Buffer[] {
+  if (!request.readableEnded) return request.iterator({ destroyOnReturn: false });
+  const { body } = request;
+  if (Buffer.isBuffer(body)) return [body];
+  return [Buffer.from(typeof body === "string" ? body : stringify(body as ParsedUrlQueryInput))];
 }

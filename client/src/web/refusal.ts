@@ -91,6 +91,11 @@ export class SessionRefusal extends Error {
     };
   }
 
+  /** The same as `status`, under the name that NestJS's default exception filter reads. */
+  get statusCode(): 401 | 403 | 503 {
+    return this.status;
+  }
+
   /** Returns the JSON body of the response. */
   toJSON(): {
     /** The reason why the request was refused. */

@@ -103,7 +103,8 @@ export interface RequestSession {
   recover(): Promise<Session>;
   /**
    * Returns a signal that aborts when the session ends, for server-sent events and WebSockets. The
-   * adapter stops watching when the response or its connection closes.
+   * adapter stops watching when the response or its connection closes. After that, this method
+   * returns a signal that has already aborted. Under Socket.IO, call `close()` on disconnection.
    */
   follow(): Follow;
   /**

@@ -72,6 +72,19 @@ export class ResponseCookies<Native> {
     this.#clearImported();
   }
 
+  /**
+   * Clears an exchanged cookie for the host's parent domains too. If it survived, a sibling host
+   * would exchange it again, and the authority would revoke the session as stolen.
+   */
+  clearExchanged(host: string | undefined): void {
+    const { imported } = this.#parts.options;
+    if (imported === undefined || imported.keep === true) return;
+    // A second cookie of this name may belong to another application.
+    const pairs = this.#requestCookies?.split(";") ?? [];
+    if (pairs.filter((pair) => pair.trim().startsWith(`${imported.name}=`)).length === 1)
+      this.#clearImported(host);
+  }
+
   clearRecoveryToken(): void {
     const { cookies, options } = this.#parts;
     if (options.cookie?.recoveryPath === undefined) return;
@@ -85,10 +98,10 @@ export class ResponseCookies<Native> {
     return ended?.kind === "invalid" ? [] : [...this.#pending.values()].flat();
   }
 
-  #clearImported(): void {
+  #clearImported(host?: string): void {
     const { imported, cookie } = this.#parts.options;
     if (imported === undefined || readCookie(this.#requestCookies, imported.name) === undefined)
       return;
-    this.#pending.set("imported", clearImported(imported, cookie));
+    this.#pending.set("imported", clearImported(imported, cookie, host));
   }
 }

@@ -1,4 +1,5 @@
 import { SessionAuthorityError } from "../base/errors.js";
+import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
 import { recoverableIdOf, sessionIdOf } from "../base/token.js";
 import type { Follow } from "../following/followers.js";
@@ -14,6 +15,7 @@ import { name } from "../options/kinds.js";
 import { readArgument, readOptions, type Shape } from "../options/read-options.js";
 import type { Requirements } from "../validating/validate-options.js";
 import type { Validation } from "../validating/validation.js";
+import { encodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
 import { readRule, type Rule } from "./gate-options.js";
 import type {
   Issued,
@@ -22,7 +24,7 @@ import type {
   RequestSession,
   StartOptions,
 } from "./request-session.js";
-import { orUnavailable, type VisitState } from "./visit-state.js";
+import { abortedFollow, orUnavailable, type VisitState } from "./visit-state.js";
 
 const LOGIN: Shape<LoginOptions> = {
   subject: name,
@@ -202,7 +204,7 @@ export class SessionActions<Native> implements RequestSession {
     // `follow` does not check the binding, so do not follow a token that this request's validation
     // rejected.
     if (this.session !== undefined) return this.#state.follow();
-    return { signal: AbortSignal.abort(this.validation), close: () => undefined };
+    return abortedFollow(this.validation);
   }
 
   csrfToken(): string {
@@ -265,6 +267,28 @@ export class SessionActions<Native> implements RequestSession {
     this.#state.validation = answerOf(session);
     return issued;
   }
+}
+
+/**
+ * Returns the HTTP headers or gRPC metadata entries for calling another service on the user's
+ * behalf: the token, the user's device data and the session's version. Send them only to your own
+ * services. The result is empty if the request has no valid session. Throws a `SessionRefusal` with
+ * status 503 if the session could not be checked.
+ */
+export function forwardingHeaders(coatcheck: RequestSession): Record<string, string> {
+  if (!(coatcheck instanceof SessionActions))
+    throw new InvalidArgumentError(
+      "coatcheck",
+      "the session object of a request, such as request.coatcheck",
+    );
+  const state = SessionActions.stateOf(coatcheck);
+  const { token = "", binding, session, validation } = state;
+  if (validation.kind === "unavailable") throw state.refuse();
+  if (session === undefined) return {};
+  return {
+    authorization: `Bearer ${token}`,
+    [FORWARDED_HEADER]: encodeForwarded({ binding, version: session.version }),
+  };
 }
 
 /** Checks the parts of a rule that depend only on the session's subject and client id. */

@@ -41,7 +41,8 @@ export interface CookieOptions {
   readonly sameSite?: "lax" | "strict" | "none";
   /**
    * Return `false` for a cookie that ends when the browser closes. By default, a cookie lasts until
-   * its session's absolute deadline.
+   * its session's absolute deadline. The cookie of a session whose attribute `coatcheck.persistent`
+   * is `"false"` always ends with the browser.
    */
   readonly persistent?: (session: Session) => boolean;
   /**
@@ -77,6 +78,9 @@ export const COOKIE: Shape<CookieOptions> = {
  */
 export type CookieKind = "session" | "csrf" | "recovery" | "version";
 
+/** The attribute with which `coatcheck import` marks a session whose old cookie had no expiry. */
+const PERSISTENT_ATTRIBUTE = "coatcheck.persistent";
+
 /** The life of the version cookie, in seconds. It outlasts the longest staleness bound. */
 const VERSION_MAX_AGE = 60;
 
@@ -108,7 +112,9 @@ export class SessionCookies {
     const name = nameFor(options);
     const scope = { path: "/", ...(domain !== undefined && { domain }), partitioned };
     const session = { name, sameSite, ...scope, secure, httpOnly: true };
-    this.#isPersistent = options.persistent ?? (() => true);
+    const { persistent = () => true } = options;
+    this.#isPersistent = (of) =>
+      of.attributes.get(PERSISTENT_ATTRIBUTE) !== "false" && persistent(of);
     this.#cookies = {
       session,
       csrf: { ...session, name: `${name}-csrf`, httpOnly: false },
@@ -187,7 +193,7 @@ function nameFor({ name, domain, secure = true }: CookieOptions): string {
   if (name === undefined) return `${prefix}session`;
   if (name.startsWith(prefix) && name !== prefix) return name;
   const because = domain === undefined ? "" : ", because cookie.domain is set";
-  throw new InvalidArgumentError("cookie.name", `"${prefix}" followed by a name${because}`);
+  throw new InvalidArgumentError("cookie.name", `a name that begins with ${prefix}${because}`);
 }
 
 /** Refuses the attributes that browsers accept only with `Secure`, and warns in production. */
@@ -199,6 +205,7 @@ function checkInsecure({ partitioned, sameSite }: CookieOptions): void {
       `Invalid cookie.secure: expected true, because browsers reject ${other} without Secure`,
     );
   }
+  // eslint-disable-next-line no-restricted-syntax -- It selects a warning, and configures nothing
   if (process.env["NODE_ENV"] !== "production" || hasWarned) return;
   hasWarned = true;
   process.emitWarning(

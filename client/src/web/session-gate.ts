@@ -44,7 +44,12 @@ export class SessionGate<Native> {
     const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
     this.#sessions = readArgument(sessions, "sessions", client);
     const options = readGateOptions(given);
-    const { csrf, rotation } = options;
+    const { csrf, rotation, imported, cookie } = options;
+    if (imported?.keep === true && imported.domain !== undefined && cookie?.domain === undefined) {
+      process.emitWarning(
+        "Coatcheck: imported.domain and imported.keep are set without cookie.domain. If a second host exchanges the same cookie, the session is revoked as stolen",
+      );
+    }
     const clock = withWallClock(options.clock ?? systemClock);
     this.#parts = {
       options,

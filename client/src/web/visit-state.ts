@@ -5,6 +5,7 @@ import type { Follow } from "../following/followers.js";
 import type { TenantSessions } from "../session-client.js";
 import type { PresentedBinding } from "../validating/validate-options.js";
 import type { Validation } from "../validating/validation.js";
+import { decodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
 import type { GateParts, GateRequest } from "./gate-parts.js";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
 import type { Issued } from "./request-session.js";
@@ -49,6 +50,8 @@ export class VisitState<Native> {
   token: string | undefined;
   validation = NO_TOKEN;
   hasResponded = false;
+  /** The session version that the calling service saw. */
+  readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
   #reusable: { readonly validation: Validation; readonly calledAt: Instant } | undefined;
 
@@ -60,11 +63,17 @@ export class VisitState<Native> {
     this.sessions = sessions;
     this.token = bearer ?? parts.cookies.read(cookie);
     this.cookies = bearer === undefined ? new ResponseCookies(parts, cookie) : undefined;
-    this.binding = {
-      ipAddress: request.ipAddress ?? null,
-      userAgent: request.header("user-agent") ?? null,
-      ...parts.options.binding?.(request.native),
-    };
+    const header = bearer === undefined ? undefined : request.header(FORWARDED_HEADER);
+    const forwarded = header === undefined ? undefined : decodeForwarded(header);
+    this.#forwardedVersion = forwarded?.version;
+    this.binding =
+      forwarded !== undefined && parts.options.trustForwardedBinding?.(request.native) === true
+        ? forwarded.binding
+        : {
+            ipAddress: request.ipAddress ?? null,
+            userAgent: request.header("user-agent") ?? null,
+            ...parts.options.binding?.(request.native),
+          };
   }
 
   get session(): Session | undefined {
@@ -101,7 +110,9 @@ export class VisitState<Native> {
     const calledAt = instantOf(this.parts.clock);
     const { token = "", binding } = this;
     const versionHint =
-      this.cookies && this.parts.cookies.readVersion(this.request.header("cookie"), token);
+      this.cookies === undefined
+        ? this.#forwardedVersion
+        : this.parts.cookies.readVersion(this.request.header("cookie"), token);
     const options = versionHint === undefined ? { binding } : { binding, versionHint };
     this.validation = await this.sessions.validate(token, options);
     this.#reusable = { validation: this.validation, calledAt };
@@ -132,13 +143,16 @@ export class VisitState<Native> {
     this.cookies?.clearRecoveryToken();
   }
 
-  /** Follows the token until the request ends. */
+  /** Follows the token until the request ends. If it has ended, the signal is already aborted. */
   follow(): Follow {
     const follow = this.sessions.follow(this.token);
+    let result = follow;
     this.request.onEnd(() => {
       follow.close();
+      // This affects the result only if the listener is called immediately.
+      result = abortedFollow({ kind: "unavailable", reason: "cancelled" });
     });
-    return follow;
+    return result;
   }
 
   /** Creates a refusal whose challenge says whether a bearer token was rejected. */
@@ -168,6 +182,11 @@ export class VisitState<Native> {
     if (this.token !== undefined && answer.outcome !== "rotated") this.cookies?.clear();
     return refusal;
   }
+}
+
+/** Returns a `Follow` whose signal has already aborted. */
+export function abortedFollow(reason: Validation): Follow {
+  return { signal: AbortSignal.abort(reason), close: () => undefined };
 }
 
 /** Awaits a call, and converts a temporary failure to a 503 refusal. */

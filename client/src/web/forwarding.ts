@@ -1,0 +1,43 @@
+import { keptAddress, keptUserAgent } from "../base/device-bounds.js";
+import type { PresentedBinding } from "../validating/validate-options.js";
+
+/** The header in which one service passes a user's device data and session version to another. */
+export const FORWARDED_HEADER = "coatcheck-forwarded";
+
+/** No session has a longer device id, so a longer one is not worth forwarding. */
+const DEVICE_ID_LENGTH_MAX = 256;
+
+/** The content of the forwarding header. */
+export interface Forwarded {
+  readonly binding: PresentedBinding;
+  readonly version: number | undefined;
+}
+
+/** Encodes the header's value in printable ASCII, which both HTTP and gRPC can carry. */
+export function encodeForwarded({ binding, version }: Forwarded): string {
+  const deviceId = textOf(binding.deviceId);
+  return new URLSearchParams({
+    ip: keptAddress(textOf(binding.ipAddress)),
+    agent: keptUserAgent(textOf(binding.userAgent)),
+    device: deviceId.length > DEVICE_ID_LENGTH_MAX ? "" : deviceId,
+    version: String(version),
+  }).toString();
+}
+
+/** Decodes the header's value, which may be untrusted. A missing field matches no device. */
+export function decodeForwarded(value: string): Forwarded {
+  const fields = new URLSearchParams(value);
+  const version = fields.get("version") ?? "";
+  return {
+    binding: {
+      ipAddress: fields.get("ip"),
+      userAgent: fields.get("agent"),
+      deviceId: fields.get("device"),
+    },
+    version: /^\d{1,15}$/.test(version) ? Number(version) : undefined,
+  };
+}
+
+function textOf(given: unknown): string {
+  return typeof given === "string" ? given : "";
+}

@@ -1,0 +1,60 @@
+import { type Browser, chromium } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { CALLBACKS } from "../web/frameworks/callbacks.js";
+import { serve as listen } from "../web/frameworks/framework.js";
+import { onNode } from "../web/frameworks/http.js";
+import { openSite } from "../web/site.js";
+import { serve } from "./two-shops.js";
+
+const STATE = `"><script>alert(1)</script> ä&amp;+'`;
+
+let browser: Browser;
+
+beforeAll(async () => {
+  browser = await chromium.launch({
+    executablePath: process.env["COATCHECK_TEST_CHROMIUM"] ?? "/usr/bin/chromium",
+  });
+});
+
+afterAll(() => browser.close());
+
+/** Serves a provider's last page on 127.0.0.1, which is another site than localhost. */
+async function startProvider(callback: string): Promise<string> {
+  const state = STATE.replaceAll("&", "&amp;").replaceAll('"', "&quot;");
+  const port = await serve((request, response) => {
+    response.setHeader("content-type", "text/html; charset=utf-8");
+    response.end(`<form method="post" action="${callback}">
+      <input name="code" value="${request.url?.slice(1) ?? ""}"><input name="state" value="${state}">
+      <input name="submit" value="1"><button>Allow</button></form>`);
+  });
+  return `http://127.0.0.1:${port}`;
+}
+
+describe.for(Object.entries(CALLBACKS))("a form_post callback in %s", ([, start]) => {
+  it("keeps the visitor's cart and ends the earlier session", async () => {
+    const { sessions } = await openSite(onNode);
+    const server = await start(sessions, async (coatcheck, { code = "", state }) => {
+      if (code === "visit") await coatcheck.ensure({ attributes: { cart: "coat" } });
+      else await coatcheck.login({ subject: code });
+      return `done ${JSON.stringify([coatcheck.session?.attributes.get("cart"), state])}`;
+    });
+    const { port, close } = await listen(server);
+    onTestFinished(close);
+    const provider = await startProvider(`http://localhost:${port}/callback?from=provider`);
+    const tab = await browser.newPage();
+    onTestFinished(() => tab.close());
+    async function comeBackAs(code: string): Promise<unknown> {
+      await tab.goto(`${provider}/${code}`);
+      await tab.getByRole("button").click();
+      return JSON.parse((await tab.getByText(/^done /).innerText()).slice("done ".length));
+    }
+    await comeBackAs("visit");
+
+    expect(await comeBackAs("ada")).toEqual(["coat", STATE]);
+    expect((await sessions.list("ada")).sessions).toHaveLength(1);
+    expect(await comeBackAs("bob")).toEqual([null, STATE]);
+    expect((await sessions.list("ada")).sessions).toEqual([]);
+    expect(tab.url()).toBe(`http://localhost:${port}/callback?from=provider`);
+  });
+});

@@ -1,0 +1,132 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { connect } from "node:net";
+
+import { coatcheck, type ExpressOptions } from "@coatcheck/client/express";
+import type { Request } from "express";
+import { Server } from "socket.io";
+import { io, type ManagerOptions, type Socket } from "socket.io-client";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { eventually } from "../../fixtures/eventually.js";
+import { serve } from "./frameworks/framework.js";
+import { onNode } from "./frameworks/http.js";
+import { openSite } from "./site.js";
+
+type Transports = NonNullable<ManagerOptions["transports"]>;
+
+const TRANSPORTS: [string, string[]][] = [
+  ["the default transports", ["polling", "websocket"]],
+  ["long polling", ["polling"]],
+  ["WebSocket", ["websocket"]],
+];
+
+async function start({ isRequired = true, ...options }: ExpressOptions & { isRequired?: boolean }) {
+  const { sessions, clock } = await openSite(onNode);
+  const auth = coatcheck(sessions, { clock, ...options });
+  const server = createServer();
+  const sockets = new Server(server);
+  sockets.engine.use(isRequired ? auth.require() : auth);
+  sockets.on("connection", (socket) => {
+    const { coatcheck: user } = socket.request as Request;
+    socket.on("who", (reply: (who: string) => void) => {
+      reply(user.session?.subject ?? "nobody");
+    });
+    if (user.session === undefined) return;
+    const follow = user.follow();
+    if (follow.signal.aborted) socket.disconnect(true);
+    follow.signal.addEventListener("abort", () => socket.disconnect(true));
+    socket.on("disconnect", () => {
+      follow.close();
+    });
+  });
+  const { port } = await serve(server);
+  onTestFinished(async () => {
+    server.closeAllConnections();
+    await sockets.close();
+  });
+  function open(transports: Transports, extraHeaders: Record<string, string>): Socket {
+    const socket = io(`http://127.0.0.1:${port}`, {
+      transports,
+      extraHeaders,
+      reconnection: false,
+      forceNew: true,
+    });
+    onTestFinished(() => {
+      socket.close();
+    });
+    return socket;
+  }
+  const { token } = await sessions.create({ subject: "ada" });
+  return { sessions, clock, server, port, open, cookie: `__Host-session=${token.reveal()}` };
+}
+
+function next(socket: Socket, event: "disconnect" | "connect_error"): Promise<unknown> {
+  return new Promise((resolve) => socket.once(event, resolve));
+}
+
+describe.for(TRANSPORTS)("Socket.IO over %s", ([, transports]) => {
+  it("connects, never replaces the token, and disconnects at a revocation", async () => {
+    const { sessions, clock, open, cookie } = await start({
+      csrf: { secrets: ["s".repeat(32)] },
+      rotation: { everyMs: 60_000 },
+    });
+    clock.shiftMs += 61_000;
+    const socket = open(transports, { cookie });
+    expect(await socket.emitWithAck("who")).toBe("ada");
+    await eventually(() => socket.io.engine.transport.name === transports.at(-1));
+    const [session] = (await sessions.list("ada")).sessions;
+    expect(session?.updatedAtMs).toBe(session?.createdAtMs);
+    expect(sessions.status().followers).toBe(1);
+    const disconnected = next(socket, "disconnect");
+
+    await sessions.revokeSubject("ada");
+
+    await disconnected;
+    expect(sessions.status().followers).toBe(0);
+  });
+
+  it("refuses an ended session and another origin, also with onRefusal", async () => {
+    const { sessions, open, cookie } = await start({
+      onRefusal: (_refusal, _request, response) => response.send("Please log in"),
+    });
+    const foreign = open(transports, { cookie, origin: "https://evil.example" });
+    await next(foreign, "connect_error");
+    await sessions.revokeSubject("ada");
+    const ended = open(transports, { cookie });
+    await next(ended, "connect_error");
+
+    expect([foreign.connected, ended.connected]).toEqual([false, false]);
+  });
+
+  it("connects without a session if none is required, whatever the cookie holds", async () => {
+    const { open } = await start({ isRequired: false });
+    const { browser: elsewhere } = await openSite(onNode);
+    await elsewhere.logIn();
+
+    for (const value of ["junk", "%", elsewhere.token]) {
+      const socket = open(transports, { cookie: `__Host-session=${value}` });
+      expect(await socket.emitWithAck("who")).toBe("nobody");
+    }
+  });
+});
+
+it("survives a Socket.IO handshake that is reset during its validation", async () => {
+  const { server, port, open, cookie } = await start({});
+  const raw = connect(port, "127.0.0.1");
+  const closed = new Promise((resolve) => {
+    server.once("upgrade", (_request, socket) => {
+      socket.once("close", resolve);
+      raw.resetAndDestroy();
+    });
+  });
+  await once(raw, "connect");
+
+  raw.write(
+    "GET /socket.io/?EIO=4&transport=websocket HTTP/1.1\r\nhost: shop\r\n" +
+      `connection: upgrade\r\nupgrade: websocket\r\ncookie: ${cookie}\r\n\r\n`,
+  );
+
+  await closed;
+  expect(await open(["websocket"], { cookie }).emitWithAck("who")).toBe("ada");
+});
