@@ -14,6 +14,8 @@ export interface Format extends ForeignKeys {
   /** True if each field of a hash is JSON or a serialized Java object. */
   readonly isSerialized?: boolean;
   login(fields: Fields, rules: LoginRules): Login;
+  /** True if the session's cookie had no expiry, for formats that store this. */
+  endsWithBrowser?(fields: Fields): boolean;
   /** Reads the expiry, for formats in which the key's TTL alone does not determine it. */
   expiry?(fields: Fields, ttlEndsAtMs: number | undefined): Expiry;
 }
@@ -29,6 +31,12 @@ export const FORMATS = {
       subject: fields.name(map?.subject ?? "passport.user"),
       actor: "",
     }),
+    // express-session stores null or false in both fields for such a cookie.
+    endsWithBrowser: (fields) =>
+      typeof fields.get("cookie") === "object" &&
+      ["cookie.originalMaxAge", "cookie.expires"].every(
+        (path) => (fields.get(path) ?? false) === false,
+      ),
     // A touch renews the TTL and leaves the stored cookie as it was.
     expiry: (fields, ttlEndsAtMs) => ({
       atMs: ttlEndsAtMs ?? fields.instant("cookie.expires")?.atMs,

@@ -119,8 +119,12 @@ function refuseHiddenMarker(fields: Fields, path: string): void {
   );
 }
 
-function attributesOf(fields: Fields, { attribute = {} }: Mapping): Map<string, string> {
+function attributesOf(fields: Fields, mapping: Mapping): Map<string, string> {
+  const { attribute = {} } = mapping;
+  const format: Format = FORMATS[mapping.format];
   const attributes = new Map<string, string>();
+  // The SDK and the edge give such a session a cookie without an expiry.
+  if (format.endsWithBrowser?.(fields) === true) attributes.set("coatcheck.persistent", "false");
   for (const [name, path] of Object.entries(attribute)) {
     const text = fields.text(path);
     if (text !== undefined) attributes.set(name, text);
