@@ -27,7 +27,7 @@ http:
         # Traefik deletes the client's headers that match this pattern, and then copies the edge's.
         authResponseHeadersRegex: (?i)^x.session[\W_]
         # The service cannot set these cookies on a checked route. Update this list if you change
-        # cookie.name in edge.yaml.
+        # cookie.name, cookie.domain or cookie.secure in edge.yaml.
         addAuthCookiesToResponse: [__Host-session, __Host-session-csrf, __Secure-session-recovery, connect.sid]
     public:  { forwardAuth: { <<: *ask, address: "http://127.0.0.1:7480/v1/auth/public" } }
     payment: { forwardAuth: { <<: *ask, address: "http://127.0.0.1:7480/v1/auth/payment" } }
@@ -39,6 +39,9 @@ http:
       headers:
         customResponseHeaders:
           Cache-Control: no-store
+          CDN-Cache-Control: no-store
+          Cloudflare-CDN-Cache-Control: no-store
+          Surrogate-Control: no-store
           # Remove the headers that the edge adds for nginx, because they would expose cookies to
           # page scripts.
           X-Coatcheck-Cookie-1: ""

@@ -24,6 +24,8 @@ describe("the edge's configuration file", () => {
     ],
     [{ express_session: { secret_files: ["empty"] } }, "secret_files[0]: the file is empty"],
     [{ cookie: { name: "session" } }, "begins with __Host-"],
+    [{ cookie: { name: "__Host-id", domain: "shop.example" } }, "begins with __Secure-"],
+    [{ cookie: { secure: false, partitioned: true } }, "Invalid cookie.secure"],
     [{ csrf: { trusted_origins: ["shop.example/"] } }, "expected lower-case origins"],
   ])("is rejected with a message that names the mistake: %j", async ([keys, told]) => {
     await expect(startWorld(keys)).rejects.toThrow(told);

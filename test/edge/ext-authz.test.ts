@@ -9,7 +9,12 @@ import { startWorld } from "./world.js";
 
 interface Checked {
   readonly status: { readonly code: number };
-  readonly okResponse?: { readonly headers: object[]; readonly headersToRemove: string[] };
+  readonly okResponse?: {
+    readonly headers: object[];
+    readonly headersToRemove: string[];
+    readonly responseHeadersToAdd: object[];
+  };
+  readonly deniedResponse?: { readonly headers: object[] };
 }
 
 const contract = loadSync("envoy/service/auth/v3/external_auth.proto", {
@@ -59,6 +64,33 @@ describe("ext_authz", () => {
     expect(user?.headersToRemove).not.toContain("x-session-subject");
     expect(nobody?.headers).toEqual([]);
     expect(nobody?.headersToRemove).toEqual(expect.arrayContaining(Object.keys(forged)));
+  });
+
+  it("overrides a service's CDN caching headers if it sets a cookie", async () => {
+    const { check } = await start();
+    const { logIn } = await startWorld();
+
+    const checked = await check({ rule: "public" }, { cookie: `__Host-session=${await logIn()}` });
+
+    expect(checked?.okResponse?.responseHeadersToAdd).toEqual(
+      expect.arrayContaining(
+        ["cache-control", "cdn-cache-control", "surrogate-control"].map((key) => ({
+          header: { key, value: "no-store" },
+          appendAction: 2,
+        })),
+      ),
+    );
+  });
+
+  it("names a rejected bearer token in its challenge", async () => {
+    const { check } = await start();
+
+    const checked = await check({ rule: "user" }, { authorization: "Bearer cc1_x" });
+
+    expect(checked?.deniedResponse?.headers).toContainEqual({
+      header: { key: "www-authenticate", value: 'Bearer error="invalid_token"' },
+      appendAction: 2,
+    });
   });
 
   it("refuses by the status that Envoy goes by, also where no rule is named", async () => {

@@ -273,7 +273,7 @@ describe.each(ALL)("%s", (name) => {
   });
 
   it("hands on every cookie with no-store, whatever the answer is", async () => {
-    const own = "set-cookie=own%3D1&cache-control=max-age%3D60";
+    const own = "set-cookie=own%3D1&cache-control=max-age%3D60&cdn-cache-control=max-age%3D60";
     const rows = [
       [port, "/payment", /^403 insufficient-aal/, COOKIES],
       [port, `/public/?${own}`, /^200/, [...COOKIES, "own"]],
@@ -287,6 +287,7 @@ describe.each(ALL)("%s", (name) => {
       expect(answer.verdict).toMatch(verdict);
       expect(cookiesIn(answer), path).toEqual(cookies);
       expect(answer.headers["cache-control"], path).toContain("no-store");
+      if (path.includes(own)) expect(answer.headers["cdn-cache-control"]).toContain("no-store");
       expect(Object.keys(answer.headers).join()).not.toMatch(/x-coatcheck|x-session/);
     }
     const login = await send(port, "/login?set-cookie=__Host-session%3Dnew", {

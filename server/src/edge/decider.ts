@@ -34,7 +34,11 @@ export interface Decision {
   readonly assertion?: string;
   /** The values of `Set-Cookie` for the user. */
   readonly cookies: readonly string[];
+  /** The headers that keep every cache from storing a response with these cookies. */
+  readonly cacheHeaders: readonly (readonly [name: string, value: string])[];
 }
+
+type Verdict = Omit<Decision, "cookies" | "cacheHeaders">;
 
 /** The settings from one version of the file, with the gate built from them. */
 export interface Gated extends EdgeSettings {
@@ -84,7 +88,7 @@ export class Decider {
     const settings = this.#parts.settings.current;
     const rule = settings.rules.get(request.rule);
     let visit: Visit | undefined;
-    let verdict: Omit<Decision, "cookies">;
+    let verdict: Verdict;
     try {
       if (rule === undefined)
         throw unavailable(
@@ -103,23 +107,25 @@ export class Decider {
       verdict = { refusal };
     }
     const cookies: string[] = [];
+    const cacheHeaders: [string, string][] = [];
     visit?.writeHeaders({
+      // The edge never sees the service's response, which may have any header.
       has: () => true,
-      set: ignore,
+      set: (name, value) => cacheHeaders.push([name, value]),
       append: (_, value) => cookies.push(value),
     });
     this.#parts.decisions.add(1, {
       rule: rule === undefined ? "" : request.rule,
       code: verdict.refusal?.code ?? "ok",
     });
-    return { cookies, ...verdict };
+    return { cookies, cacheHeaders, ...verdict };
   }
 
   async #judge(
     coatcheck: RequestSession,
     { action, rule }: ProxyRequest,
     { isOptional, demands, attributes, audience, signer }: EdgeRule & Pick<Gated, "signer">,
-  ): Promise<Omit<Decision, "cookies">> {
+  ): Promise<Verdict> {
     if (action === "logout") {
       await coatcheck.logout();
       return {};
@@ -184,5 +190,5 @@ function unavailable(cause: unknown): SessionRefusal {
 }
 
 function ignore(): void {
-  // The gate's callbacks for the response do nothing, because the edge never sees that response.
+  // The edge never sees the end of the service's response.
 }

@@ -77,7 +77,8 @@ export function createExtAuthzServer(decider: Decider): Server {
   return server;
 }
 
-function toResponse({ refusal, identity, assertion, cookies }: Decision, sent: Texts): object {
+function toResponse(decision: Decision, sent: Texts): object {
+  const { refusal, identity, assertion, cookies, cacheHeaders } = decision;
   const forUser = cookies.map((cookie) =>
     option(["set-cookie", cookie], "APPEND_IF_EXISTS_OR_ADD"),
   );
@@ -92,7 +93,7 @@ function toResponse({ refusal, identity, assertion, cookies }: Decision, sent: T
       },
     };
   }
-  if (cookies.length > 0) forUser.push(option(["cache-control", "no-store"]));
+  if (cookies.length > 0) forUser.push(...cacheHeaders.map((header) => option(header)));
   else if (identity !== undefined)
     forUser.push(option(["cache-control", "no-store"], "ADD_IF_ABSENT"));
   const injected = identityHeaders(identity, assertion);

@@ -43,9 +43,10 @@ export const edgeSchema = z.strictObject({
   rules: z.record(name(), rule),
   cookie: z
     .strictObject({
-      name: z
-        .templateLiteral(["__Host-", z.string()], { error: "a name that begins with __Host-" })
-        .default("__Host-session"),
+      name: text.optional(),
+      domain: text.optional(),
+      partitioned: z.boolean().default(false),
+      secure: z.boolean().default(true),
       same_site: z.enum(["lax", "strict", "none"]).default("lax"),
       persistent: z.boolean().default(true),
       recovery_path: text.optional(),
@@ -56,7 +57,11 @@ export const edgeSchema = z.strictObject({
     .strictObject({ trusted_origins: texts(256).default([]), secret_files: texts(4).optional() })
     .prefault({}),
   express_session: z
-    .strictObject({ secret_files: texts(16), name: text.default("connect.sid") })
+    .strictObject({
+      secret_files: texts(16),
+      name: text.default("connect.sid"),
+      domain: text.optional(),
+    })
     .optional(),
   assertions: z.strictObject({ issuer: text, key_files: texts(8) }).optional(),
   cache_entries_max: whole({ min: 0, max: 10_000_000 }).optional(),

@@ -106,11 +106,15 @@ function toGateOptions(
       ),
     ),
     name: old.name,
+    ...(old.domain !== undefined && { domain: old.domain }),
   };
   return {
     tenantId: (rule) => rule.tenantId,
     cookie: {
-      name: cookie.name,
+      ...(cookie.name !== undefined && { name: cookie.name }),
+      ...(cookie.domain !== undefined && { domain: cookie.domain }),
+      partitioned: cookie.partitioned,
+      secure: cookie.secure,
       sameSite: cookie.same_site,
       persistent: () => cookie.persistent,
       ...(cookie.recovery_path !== undefined && { recoveryPath: cookie.recovery_path }),
