@@ -60,7 +60,7 @@ function deviceView(req: Request, { sessionId, device, lastSeenAtMs }: Session):
     timeStyle: "short",
     timeZone: "UTC",
   });
-  const end = html`<button class="quiet" aria-label="Log out ${name}">Log out</button>`;
+  const end = html`<button class="quiet" aria-label="End session on ${name}">End session</button>`;
   const isThis = sessionId === req.coatcheck.session?.sessionId;
   return html`<li>
     <div><strong>${name}</strong><small>${device.ipAddress}, last seen ${seen} UTC</small></div>
