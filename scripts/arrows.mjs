@@ -137,7 +137,7 @@ export const ARROWS = {
     ],
     web: ["base", "options", "validating", "mutating", "following", "."],
     "express-session": ["base", "options", ".", "web"],
-    oidc: ["base", "options", "mutating", "."],
+    oidc: ["base", "options", "."],
     adapters: ["base", "options", ".", "web", "express-session", "oidc"],
   },
 };
