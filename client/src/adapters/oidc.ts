@@ -1,0 +1,6 @@
+export {
+  type BackChannelLogout,
+  backChannelLogout,
+  type BackChannelLogoutOptions,
+} from "../oidc/back-channel-logout.js";
+export { type IdTokenClaims, providerLogin } from "../oidc/provider-login.js";
