@@ -73,7 +73,9 @@ export async function startProvider(client: Partial<ClientMetadata>): Promise<Te
     },
   });
   const handle = provider.callback();
-  server.serve((request, response) => void handle(request, response));
+  server.serve((request, response) => {
+    handle(request, response).catch(() => response.destroy());
+  });
   const config = await openid.discovery(new URL(server.url), CLIENT.id, CLIENT.secret, undefined, {
     // eslint-disable-next-line @typescript-eslint/no-deprecated -- the provider is on loopback
     execute: [openid.allowInsecureRequests],

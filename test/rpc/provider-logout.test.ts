@@ -1,7 +1,10 @@
 import { randomUUID } from "node:crypto";
 
 import type { AuthorityOptions } from "#server/authority/create-authority.js";
+import { indexesOfLogin } from "#server/rpc/provider/provider-index.js";
+import { mintSessionId } from "#server/session/token.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
+import type { Store } from "#server/store/store.js";
 import {
   CreateSessionRequest,
   ImportOutcome,
@@ -23,6 +26,7 @@ const LOGGED_OUT = { code: "FAILED_PRECONDITION", reason: "PROVIDER_LOGGED_OUT" 
 const { VALID, REVOKED } = ValidationOutcome;
 
 let intercept: Intercept;
+let store: Store;
 let subject = "";
 let provider: ProviderLogin;
 
@@ -34,7 +38,7 @@ beforeEach(() => {
 
 async function start(limits: AuthorityOptions["limits"] = {}): Promise<SessionApi> {
   const authority = await createAuthority({
-    createStore: wrappedStore(intercept),
+    createStore: (options) => (store = wrappedStore(intercept)(options)),
     policies: {
       default: { maxSessionsPerSubject: 10 },
       single: { maxSessionsPerSubject: 1 },
@@ -124,6 +128,25 @@ describe("RevokeProviderSessions", () => {
       VALID,
       VALID,
     ]);
+  });
+
+  it("notifies caches once of an indexed session whose record is gone", async () => {
+    const api = await start();
+    const gone = { sessionId: mintSessionId(0), issuedAtMs: 0, keepMs: 60_000 };
+    for (const index of indexesOfLogin("acme", provider)) {
+      await store.sessions.indexProvider({ ...index, ...gone, step: "add" });
+    }
+    let revocations = 0;
+    intercept.before = (method) => {
+      if (method === "revoke") revocations += 1;
+    };
+    const [head] = (await api.sync()).heads;
+
+    expect(await revokeProvider(api, provider)).toEqual([]);
+    await revokeProvider(api, provider);
+
+    expect(revocations).toBe(1);
+    await eventually(async () => (await api.sync()).heads[0]?.sequence !== head?.sequence);
   });
 
   it("completes a failed logout when it is retried", async () => {

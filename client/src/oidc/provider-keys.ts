@@ -1,5 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from "jose";
 
 import { systemClock } from "../base/clock.js";
@@ -51,7 +49,10 @@ function cached(load: () => Promise<JWTVerifyGetKey>): JWTVerifyGetKey {
   let nextLoadMs = -Infinity;
 
   async function reload(): Promise<JWTVerifyGetKey> {
-    await sleep(Math.max(0, nextLoadMs - systemClock.monotonicMs()));
+    await new Promise<void>((resolve) => {
+      const waitMs = Math.max(0, nextLoadMs - systemClock.monotonicMs());
+      systemClock.setTimer(waitMs, resolve, "keeps-alive");
+    });
     nextLoadMs = systemClock.monotonicMs() + COOLDOWN_MS;
     try {
       current = { keys: await load(), untilMs: systemClock.monotonicMs() + KEYS_MAX_AGE_MS };

@@ -1,3 +1,5 @@
+import { randomInt } from "node:crypto";
+
 import { type ProviderLogin, type RotateSessionRequest, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
@@ -94,7 +96,7 @@ export async function admitLogin(
     count: SAMPLE_SIZE,
   } as const;
   const admitted = indexesOfLogin(tenantId, provider).map(async (index) => {
-    const command = { ...index, ...sample, position: Math.random() };
+    const command = { ...index, ...sample, position: randomInt(2 ** 32) / 2 ** 32 };
     const { isLoggedOut, size, sessionIds } = await environment.store.indexProvider(command);
     const removed = size < PRUNE_FROM ? 0 : await removeEnded(environment, index, sessionIds);
     if (size - removed >= INDEX_SESSIONS_MAX) throw indexFull();

@@ -69,15 +69,16 @@ async function applyTo(logout: Logout, index: ProviderIndex): Promise<void> {
   const { store } = logout.environment;
   const step = { step: "logout", issuedAtMs: logout.issuedAtMs, keepMs: LOGOUT_KEPT_MS } as const;
   const { sessionIds } = await store.indexProvider({ ...index, ...step });
+  const gone: string[] = [];
   await completeAll(
     [...new Set(sessionIds.map(partitionOf))].map(async (partition) => {
       for (const sessionId of sessionIds.filter((id) => partitionOf(id) === partition)) {
-        if (await revoke(logout, sessionId)) continue;
-        // Otherwise every replay of the logout would append another event for this session.
-        await store.indexProvider({ ...index, step: "remove", sessionIds: [sessionId] });
+        if (!(await revoke(logout, sessionId))) gone.push(sessionId);
       }
     }),
   );
+  // Otherwise every replay of the logout would append another event for each of them.
+  if (gone.length > 0) await store.indexProvider({ ...index, step: "remove", sessionIds: gone });
 }
 
 /** Revokes one session. If its record is gone, it notifies the caches (R1) and returns false. */

@@ -39,6 +39,6 @@ export function indexProvider(
 function issuedUntil(logins: ReadonlyMap<string, number>, untilMs: number): string[] {
   return [...logins]
     .filter(([, issuedAtMs]) => issuedAtMs <= untilMs)
-    .sort(([a, aMs], [b, bMs]) => aMs - bMs || (a < b ? -1 : 1))
+    .sort(([a, aMs], [b, bMs]) => (aMs < bMs || (aMs === bMs && a < b) ? -1 : 1))
     .map(([sessionId]) => sessionId);
 }
