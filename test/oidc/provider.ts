@@ -10,7 +10,7 @@ import * as openid from "openid-client";
 export const CLIENT = { id: "shop", secret: "a client secret for tests" } as const;
 
 /** An HTTP server on loopback. Its handler can be set after its URL is known. */
-export interface Listening {
+interface Listening {
   readonly url: string;
   serve(handler: RequestListener): void;
   close(): Promise<void>;
@@ -84,7 +84,7 @@ export async function startProvider(client: Partial<ClientMetadata>): Promise<Te
 }
 
 /** The page at the end of a chain of redirects. */
-export interface Page {
+interface Page {
   readonly url: string;
   readonly status: number;
   readonly text: string;

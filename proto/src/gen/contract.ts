@@ -5,7 +5,6 @@ import type * as grpc from "@grpc/grpc-js";
 import type { Added, ClientClass, MessageFns, ServiceMethod } from "../contract-support.js";
 import * as coatcheck_v1_revision from "./coatcheck/v1/revision.js";
 import * as google_protobuf_timestamp from "./google/protobuf/timestamp.js";
-import * as coatcheck_v1_provider from "./coatcheck/v1/provider.js";
 import * as coatcheck_v1_session from "./coatcheck/v1/session.js";
 import * as google_protobuf_duration from "./google/protobuf/duration.js";
 import * as google_protobuf_any from "./google/protobuf/any.js";
@@ -156,24 +155,6 @@ export interface Timestamp {
 }
 export const Timestamp = google_protobuf_timestamp.Timestamp as MessageFns<Timestamp>;
 
-/**
- * The claims of an OpenID Connect ID token or logout token that identify a login at the provider.
- * At least one of `subject` and `session_id` is required.
- */
-export interface ProviderLogin {
-  /** Required. The `iss` claim, at most 512 bytes. */
-  issuer: string;
-  /** Required. The application's client id at the provider (the `aud` claim), at most 256 bytes. */
-  clientId: string;
-  /** The `sub` claim, at most 256 bytes. It can differ from the session's subject. */
-  subject: string;
-  /** The `sid` claim, at most 256 bytes. */
-  sessionId: string;
-  /** Required. The `iat` claim. It is compared only with other times from the same provider. */
-  issuedAt: Timestamp | undefined;
-}
-export const ProviderLogin = coatcheck_v1_provider.ProviderLogin as MessageFns<ProviderLogin>;
-
 /** The record of one login or visit. It does not contain the session's token. */
 export interface Session {
   /**
@@ -235,6 +216,24 @@ export interface Session {
 export const Session = coatcheck_v1_session.Session as MessageFns<Session>;
 
 export { Session_AttributesEntry } from "./coatcheck/v1/session.js";
+
+/**
+ * The claims of an OpenID Connect ID token or logout token that identify a login at the provider.
+ * At least one of `subject` and `session_id` is required.
+ */
+export interface ProviderLogin {
+  /** Required. The `iss` claim, at most 512 bytes. */
+  issuer: string;
+  /** Required. The application's client id at the provider (the `aud` claim), at most 256 bytes. */
+  clientId: string;
+  /** The `sub` claim, at most 256 bytes. It can differ from the session's subject. */
+  subject: string;
+  /** The `sid` claim, at most 256 bytes. */
+  sessionId: string;
+  /** Required. The `iat` claim. It is compared only with other times from the same provider. */
+  issuedAt: Timestamp | undefined;
+}
+export const ProviderLogin = coatcheck_v1_session.ProviderLogin as MessageFns<ProviderLogin>;
 
 /**
  * The user's device, as reported by the login service. The authority does not fill in any of these
@@ -1241,8 +1240,8 @@ export interface RevokeProviderSessionsRequest {
   tenantId: string;
   /**
    * Required. The claims of the logout token. A session matches if its `provider` has the same
-   * issuer and client id, the same `session_id` (or, if the logout has none, the same `subject`),
-   * and an `issued_at` that is not later than the logout's.
+   * issuer and client id, the same `session_id` (or, if either has none, the same `subject`), and
+   * an `issued_at` that is not later than the logout's.
    */
   logout: ProviderLogin | undefined;
   /** The reason to store with the revoked sessions. */

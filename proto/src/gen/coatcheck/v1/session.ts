@@ -7,7 +7,6 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Timestamp } from "../../google/protobuf/timestamp.js";
-import { ProviderLogin } from "./provider.js";
 
 /** The state of a session. Only an ACTIVE session can be used. */
 export const SessionState = {
@@ -310,6 +309,31 @@ export interface Session {
 export interface Session_AttributesEntry {
   key: string;
   value: string;
+}
+
+/**
+ * The claims of an OpenID Connect ID token or logout token that identify a login at the provider.
+ * At least one of `subject` and `session_id` is required.
+ */
+export interface ProviderLogin {
+  /** Required. The `iss` claim, at most 512 bytes. */
+  issuer?:
+    | string
+    | undefined;
+  /** Required. The application's client id at the provider (the `aud` claim), at most 256 bytes. */
+  clientId?:
+    | string
+    | undefined;
+  /** The `sub` claim, at most 256 bytes. It can differ from the session's subject. */
+  subject?:
+    | string
+    | undefined;
+  /** The `sid` claim, at most 256 bytes. */
+  sessionId?:
+    | string
+    | undefined;
+  /** Required. The `iat` claim. It is compared only with other times from the same provider. */
+  issuedAt?: Timestamp | undefined;
 }
 
 /**
@@ -822,6 +846,111 @@ export const Session_AttributesEntry: MessageFns<Session_AttributesEntry> = {
     const message = createBaseSession_AttributesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseProviderLogin(): ProviderLogin {
+  return { issuer: "", clientId: "", subject: "", sessionId: "", issuedAt: undefined };
+}
+
+export const ProviderLogin: MessageFns<ProviderLogin> = {
+  encode(message: ProviderLogin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.issuer !== undefined && message.issuer !== "") {
+      writer.uint32(10).string(message.issuer);
+    }
+    if (message.clientId !== undefined && message.clientId !== "") {
+      writer.uint32(18).string(message.clientId);
+    }
+    if (message.subject !== undefined && message.subject !== "") {
+      writer.uint32(26).string(message.subject);
+    }
+    if (message.sessionId !== undefined && message.sessionId !== "") {
+      writer.uint32(34).string(message.sessionId);
+    }
+    if (message.issuedAt !== undefined) {
+      Timestamp.encode(message.issuedAt, writer.uint32(42).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProviderLogin {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProviderLogin();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.issuer = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.clientId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.sessionId = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.issuedAt = Timestamp.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ProviderLogin>): ProviderLogin {
+    return ProviderLogin.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProviderLogin>): ProviderLogin {
+    const message = createBaseProviderLogin();
+    message.issuer = object.issuer ?? "";
+    message.clientId = object.clientId ?? "";
+    message.subject = object.subject ?? "";
+    message.sessionId = object.sessionId ?? "";
+    message.issuedAt = (object.issuedAt !== undefined && object.issuedAt !== null)
+      ? Timestamp.fromPartial(object.issuedAt)
+      : undefined;
     return message;
   },
 };

@@ -23,11 +23,11 @@ import {
 import { Duration } from "../../google/protobuf/duration.js";
 import { Timestamp } from "../../google/protobuf/timestamp.js";
 import { Status } from "../../google/rpc/status.js";
-import { ProviderLogin } from "./provider.js";
 import { Revision } from "./revision.js";
 import {
   Device,
   InitiatingEntity,
+  ProviderLogin,
   RevocationReason,
   RotationTrigger,
   Session,
@@ -1146,8 +1146,8 @@ export interface RevokeProviderSessionsRequest {
     | undefined;
   /**
    * Required. The claims of the logout token. A session matches if its `provider` has the same
-   * issuer and client id, the same `session_id` (or, if the logout has none, the same `subject`),
-   * and an `issued_at` that is not later than the logout's.
+   * issuer and client id, the same `session_id` (or, if either has none, the same `subject`), and
+   * an `issued_at` that is not later than the logout's.
    */
   logout?:
     | ProviderLogin
