@@ -21,12 +21,13 @@ const SLOW = [
   "rpc/oversized-configuration",
   ...["rpc/certificates", "rpc/commonjs", "rpc/demo", "rpc/heap", "rpc/main", "rpc/operator"],
   ...["rpc/flood", "rpc/probe", "rpc/production", "rpc/server-name", "web/tabs", "readme"],
+  "redis/express-session",
 ];
 
 /** Suites that wait for Redis failovers and frozen processes, which is too slow for CI. */
 const TOPOLOGIES = ["redis/topologies/"];
 
-/** Suites that need more than Node and Redis: Chromium, Python, grpcurl, proxies, git history. */
+/** Suites that need more than Node and Redis: Chromium, Python, Go, grpcurl, proxies, git history. */
 const EXTERNAL = ["examples/", "foreign/", "proxies/", "versions/"];
 
 /** The files of `npm run test:<mode>`. */

@@ -156,7 +156,7 @@ export interface SessionClient extends AsyncDisposable {
   revokeSubject(subject: string, options?: RevokeSubjectOptions): Promise<SubjectRevocation>;
   /**
    * Applies a logout at an OpenID Connect provider. It revokes the sessions whose `provider` has the
-   * same issuer, client id and `sessionId` (or `subject`, if the logout has no `sessionId`), and was
+   * same issuer, client id and `sessionId` (or `subject`, if either has no `sessionId`), and was
    * not issued after the logout. Matching logins that are still in progress fail. The call is
    * idempotent. Requires the `revoker` role.
    */

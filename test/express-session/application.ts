@@ -32,12 +32,15 @@ export async function startApplication(
   addRoutes?: Routes,
 ): Promise<Server> {
   const passport = createPassport();
-  const app = express().use(sessionMiddleware, flash(), passport.session());
+  const app = express().use(sessionMiddleware, flash(), passport.session() as RequestHandler);
   const options = { successRedirect: "/", failureRedirect: "/", failureFlash: true };
-  const logIn = passport.authenticate("local", { ...options, keepSessionInfo: true }) as RequestHandler;
+  const logIn = passport.authenticate("local", {
+    ...options,
+    keepSessionInfo: true,
+  }) as RequestHandler;
   app.get("/login", logIn);
   app.get("/logout", (request, response, next) => {
-    request.logout((error) => {
+    request.logout((error?: Error) => {
       if (error) next(error);
       else response.redirect("/");
     });

@@ -13,7 +13,13 @@ const DAY_MS = 86_400_000;
 async function openBoth(cookie = {}) {
   const { authority, sessions, stored } = await openShop();
   const store = new expressSession.MemoryStore();
-  const options = { secret: ["new", "old"], store, cookie, resave: false, saveUninitialized: false };
+  const options = {
+    secret: ["new", "old"],
+    store,
+    cookie,
+    resave: false,
+    saveUninitialized: false,
+  };
   const old = await startApplication(expressSession({ ...options, secret: "old" }));
   const current = await startApplication(session(connect(authority.address), options));
   const visitor = new Visitor([old]);
@@ -30,7 +36,11 @@ it("moves a session with its data and id, once for concurrent requests", async (
   const before = await visitor.logIn(7);
 
   const tabs = [visitor, visitor.copy(), visitor.copy()];
-  expect(await Promise.all(tabs.map((tab) => at(current, "/", tab)))).toEqual([before, before, before]);
+  expect(await Promise.all(tabs.map((tab) => at(current, "/", tab)))).toEqual([
+    before,
+    before,
+    before,
+  ]);
 
   const { sessions: moved } = await sessions.list("7");
   expect(moved).toHaveLength(1);
@@ -49,7 +59,9 @@ it("keeps the lifetime, and the old record alive", async () => {
   const { idleExpiresAtMs = 0, lastSeenAtMs } = await stored();
   expect(Math.round((idleExpiresAtMs - lastSeenAtMs) / DAY_MS)).toBe(7);
   expect(Math.round((visitor.cookie("__Host-session")?.TTL() ?? 0) / DAY_MS)).toBe(7);
-  expect(touch.mock.calls.map(([touched, { cookie }]) => [touched, cookie.maxAge])).toEqual([[id, 7 * DAY_MS]]);
+  expect(touch.mock.calls.map(([touched, { cookie }]) => [touched, cookie.maxAge])).toEqual([
+    [id, 7 * DAY_MS],
+  ]);
 });
 
 it.each(["old", "current"] as const)(
@@ -66,7 +78,8 @@ it.each(["old", "current"] as const)(
     await at(both[version], "/logout");
 
     for (const who of [visitor, thief]) {
-      for (const instance of [current, old]) expect((await at(instance, "/", who)).user).toBeUndefined();
+      for (const instance of [current, old])
+        expect((await at(instance, "/", who)).user).toBeUndefined();
     }
   },
 );
@@ -96,7 +109,10 @@ it("does not move a session again after its revocation", async () => {
 it("does not read the old store for a forged cookie", async () => {
   const { store, current, visitor, at } = await openBoth();
   const { id } = await visitor.logIn(7);
-  visitor.jar.setCookieSync(`connect.sid=s:${id}.${"A".repeat(43)}; Path=/`, "https://shop.example");
+  visitor.jar.setCookieSync(
+    `connect.sid=s:${id}.${"A".repeat(43)}; Path=/`,
+    "https://shop.example",
+  );
   const get = vi.spyOn(store, "get");
 
   expect([(await at(current)).user, get.mock.calls]).toEqual([undefined, []]);

@@ -42,16 +42,33 @@ it.each([
 
 it.each<[SessionOptions, string]>([
   [{}, "__Host-session=…; Path=/; HttpOnly; Secure; SameSite=Lax"],
-  [{ name: "__Host-sid", cookie: { sameSite: true } }, "__Host-coatcheck-sid=…; Path=/; HttpOnly; Secure; SameSite=Strict"],
-  [{ cookie: { domain: "Shop.example" } }, "__Secure-session=…; Domain=shop.example; Path=/; HttpOnly; Secure; SameSite=Lax"],
-  [{ proxy: true, cookie: { secure: "auto", sameSite: "auto" } }, "__Host-session=…; Path=/; HttpOnly; Secure; SameSite=None"],
-  [{ cookie: { secure: "auto", sameSite: "auto" } }, "coatcheck-session=…; Path=/; HttpOnly; SameSite=Lax"],
+  [
+    { name: "__Host-sid", cookie: { sameSite: true } },
+    "__Host-coatcheck-sid=…; Path=/; HttpOnly; Secure; SameSite=Strict",
+  ],
+  [
+    { cookie: { domain: "Shop.example" } },
+    "__Secure-session=…; Domain=shop.example; Path=/; HttpOnly; Secure; SameSite=Lax",
+  ],
+  [
+    { proxy: true, cookie: { secure: "auto", sameSite: "auto" } },
+    "__Host-session=…; Path=/; HttpOnly; Secure; SameSite=None",
+  ],
+  [
+    { cookie: { secure: "auto", sameSite: "auto" } },
+    "coatcheck-session=…; Path=/; HttpOnly; SameSite=Lax",
+  ],
 ])("turns %j into its cookie", async (options, cookie) => {
   const { visitor } = await openShop(options);
 
   const response = await visitor.send("/set?cart=coat");
 
-  expect(response.headers.getSetCookie().join().replace(/cc1_\w+/, "…")).toBe(cookie);
+  expect(
+    response.headers
+      .getSetCookie()
+      .join()
+      .replace(/cc1_\w+/, "…"),
+  ).toBe(cookie);
 });
 
 it.each([

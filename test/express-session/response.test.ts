@@ -10,7 +10,10 @@ const TEXT = "coat ".repeat(40_000);
 
 const RESPONSES: [string, RequestHandler][] = [
   ["send", (_request, response) => response.send(TEXT)],
-  ["writeHead", (_request, response) => response.writeHead(200, { "content-type": "text/plain" }).end(TEXT)],
+  [
+    "writeHead",
+    (_request, response) => response.writeHead(200, { "content-type": "text/plain" }).end(TEXT),
+  ],
   [
     "flushHeaders",
     (_request, response) => {
@@ -18,7 +21,11 @@ const RESPONSES: [string, RequestHandler][] = [
       response.end(TEXT);
     },
   ],
-  ["a stream", (_request, response) => Readable.from([TEXT.slice(0, 100_000), TEXT.slice(100_000)]).pipe(response.type("text"))],
+  [
+    "a stream",
+    (_request, response) =>
+      Readable.from([TEXT.slice(0, 100_000), TEXT.slice(100_000)]).pipe(response.type("text")),
+  ],
   ["two ends", (_request, response) => response.send(TEXT).end("more")],
 ];
 
@@ -47,7 +54,9 @@ describe.each([false, true])("with compression: %s", (isCompressed) => {
   it.each(RESPONSES)("replaces a response by %s if the save fails", async (_name, respond) => {
     const { visitor } = await serve(isCompressed, respond);
 
-    expect((await visitor.read("/page?size=9000")).slice(0, 400)).toMatch(/^500 error: .*max_attribute_bytes/);
+    expect((await visitor.read("/page?size=9000")).slice(0, 400)).toMatch(
+      /^500 error: .*max_attribute_bytes/,
+    );
   });
 });
 

@@ -67,16 +67,25 @@ describe("with Passport and connect-flash", () => {
   it("logs in a session that was created without the adapter", async () => {
     const { visitor, sessions } = await openShop();
     const { token } = await sessions.create({ subject: "7", attributes: { cart: "1.10" } });
-    visitor.jar.setCookieSync(`__Host-session=${token.reveal()}; Secure; Path=/`, "https://shop.example");
+    visitor.jar.setCookieSync(
+      `__Host-session=${token.reveal()}; Secure; Path=/`,
+      "https://shop.example",
+    );
 
-    expect(await visitor.open("/set?theme=dark")).toMatchObject({ user: { id: "7" }, cart: "1.10" });
+    expect(await visitor.open("/set?theme=dark")).toMatchObject({
+      user: { id: "7" },
+      cart: "1.10",
+    });
     expect(visitor.token).toBe(token.reveal());
   });
 
   it("ignores the session of an application with another client id", async () => {
     const { visitor, sessions } = await openShop({ clientId: "admin" });
     const { token } = await sessions.create({ subject: "7", clientId: "shop" });
-    visitor.jar.setCookieSync(`__Host-session=${token.reveal()}; Secure; Path=/`, "https://shop.example");
+    visitor.jar.setCookieSync(
+      `__Host-session=${token.reveal()}; Secure; Path=/`,
+      "https://shop.example",
+    );
 
     expect((await visitor.open("/logout")).user).toBeUndefined();
     expect(await sessions.validate(token)).toMatchObject({ kind: "valid" });
@@ -88,11 +97,18 @@ describe("the subject", () => {
 
   it("ends the old session when it is set, changed or removed without regenerate", async () => {
     const { visitor, stored } = await openShop(options, (app) => {
-      app.get("/leave", changing((request) => delete request.session.userId));
+      app.get(
+        "/leave",
+        changing((request) => delete request.session.userId),
+      );
     });
     const { id } = await visitor.open("/set?cart=coat");
 
-    for (const [path, subject] of [["/set?userId=1", "1"], ["/set?userId=2", "2"], ["/leave", ""]]) {
+    for (const [path, subject] of [
+      ["/set?userId=1", "1"],
+      ["/set?userId=2", "2"],
+      ["/leave", ""],
+    ]) {
       const before = visitor.copy();
       expect(await visitor.open(path)).toMatchObject({ cart: "coat", id });
       expect(await stored()).toMatchObject({ subject, state: "active" });
@@ -103,19 +119,31 @@ describe("the subject", () => {
   it("must be a string or an integer", async () => {
     const { visitor } = await openShop(options);
 
-    expect(await visitor.read("/set?userId=1&userId=2")).toMatch(/^500 .*Pass a `subject` function/);
+    expect(await visitor.read("/set?userId=1&userId=2")).toMatch(
+      /^500 .*Pass a `subject` function/,
+    );
   });
 
   it("takes further details of a login from the option", async () => {
-    const provider = { issuer: "https://id.example", clientId: "shop", sessionId: "s", issuedAtMs: 1_000 };
+    const provider = {
+      issuer: "https://id.example",
+      clientId: "shop",
+      sessionId: "s",
+      issuedAtMs: 1_000,
+    };
     const { visitor, stored } = await openShop(
-      { login: (_values, request) => (request.path === "/login" ? { aal: 2, provider } : undefined) },
+      {
+        login: (_values, request) => (request.path === "/login" ? { aal: 2, provider } : undefined),
+      },
       (app) => {
-        app.get("/renew", changing(async (request) => {
-          const values = { ...request.session };
-          await call(request, "regenerate");
-          Object.assign(request.session, values);
-        }));
+        app.get(
+          "/renew",
+          changing(async (request) => {
+            const values = Object.fromEntries(Object.entries(request.session));
+            await call(request, "regenerate");
+            Object.assign(request.session, values);
+          }),
+        );
       },
     );
     await visitor.logIn(7);
@@ -131,7 +159,11 @@ describe("concurrent requests", () => {
   it("do not overwrite each other's keys", async () => {
     const slow = pause();
     const { visitor, stored } = await openShop({}, (app) => {
-      app.get("/slow", slow.handler, changing((request) => (request.session.theme = "dark")));
+      app.get(
+        "/slow",
+        slow.handler,
+        changing((request) => (request.session.theme = "dark")),
+      );
     });
     await visitor.open("/set?cart=old&theme=light");
     const pending = visitor.read("/slow");
@@ -160,7 +192,7 @@ describe("concurrent requests", () => {
     [
       "a regeneration that copies the data",
       async (request) => {
-        const values = { ...request.session };
+        const values = Object.fromEntries(Object.entries(request.session));
         await call(request, "regenerate");
         Object.assign(request.session, values);
       },
@@ -187,7 +219,10 @@ describe("req.session", () => {
     "returns the value %j unchanged",
     async (cart) => {
       const { visitor } = await openShop({}, (app) => {
-        app.get("/put", changing((request) => (request.session.cart = cart)));
+        app.get(
+          "/put",
+          changing((request) => (request.session.cart = cart)),
+        );
       });
 
       expect((await visitor.open("/put")).cart).toEqual(cart);
@@ -208,7 +243,10 @@ describe("req.session", () => {
   });
 
   it.each<[string, (request: Request) => unknown]>([
-    ["destroy without waiting", (request) => (request.session as { destroy: () => unknown }).destroy()],
+    [
+      "destroy without waiting",
+      (request) => (request.session as { destroy: () => unknown }).destroy(),
+    ],
     ["regenerate", (request) => call(request, "regenerate")],
     ["an expired cookie", (request) => (request.session.cookie.maxAge = 0)],
     ["unset", (request) => Reflect.set(request, "session", null)],
@@ -235,7 +273,9 @@ describe("req.session", () => {
     });
     await visitor.logIn(7);
 
-    expect(await visitor.read("/end")).toMatch(/^500 error: Cannot save a session that has been destroyed/);
+    expect(await visitor.read("/end")).toMatch(
+      /^500 error: Cannot save a session that has been destroyed/,
+    );
     expect((await sessions.list("7")).sessions).toEqual([]);
   });
 
@@ -243,7 +283,10 @@ describe("req.session", () => {
     const eager = await openShop({ saveUninitialized: true, genid: () => "chosen" });
     const lazy = await openShop();
 
-    expect([(await eager.visitor.open()).id, (await eager.visitor.open()).id]).toEqual(["chosen", "chosen"]);
+    expect([(await eager.visitor.open()).id, (await eager.visitor.open()).id]).toEqual([
+      "chosen",
+      "chosen",
+    ]);
     await lazy.visitor.open();
 
     expect([eager.visitor.token, lazy.visitor.token]).toEqual([expect.any(String), undefined]);
@@ -254,7 +297,10 @@ describe("req.session", () => {
       app.post("/paid", (_request, response) => response.end());
     });
 
-    const response = await visitor.send("/paid", { method: "POST", headers: { "sec-fetch-site": "cross-site" } });
+    const response = await visitor.send("/paid", {
+      method: "POST",
+      headers: { "sec-fetch-site": "cross-site" },
+    });
 
     expect([response.status, response.headers.getSetCookie()]).toEqual([200, []]);
   });
@@ -262,7 +308,10 @@ describe("req.session", () => {
   it("checks the origin if csrf is set", async () => {
     const { visitor } = await openShop({ csrf: {} });
 
-    const response = await visitor.send("/", { method: "POST", headers: { "sec-fetch-site": "cross-site" } });
+    const response = await visitor.send("/", {
+      method: "POST",
+      headers: { "sec-fetch-site": "cross-site" },
+    });
 
     expect(response.status).toBe(403);
   });
@@ -275,12 +324,18 @@ describe("req.session.cookie", () => {
 
     const { idleExpiresAtMs = 0, lastSeenAtMs } = await stored();
 
-    expect([visitor.cookie("__Host-session")?.isPersistent(), idleExpiresAtMs - lastSeenAtMs]).toEqual([false, DAY_MS]);
+    expect([
+      visitor.cookie("__Host-session")?.isPersistent(),
+      idleExpiresAtMs - lastSeenAtMs,
+    ]).toEqual([false, DAY_MS]);
   });
 
   it("extends the cookie and the session for “remember me”, and keeps the login's time", async () => {
     const { visitor, stored } = await openShop({}, (app) => {
-      app.get("/remember", changing((request) => (request.session.cookie.maxAge = 30 * DAY_MS)));
+      app.get(
+        "/remember",
+        changing((request) => (request.session.cookie.maxAge = 30 * DAY_MS)),
+      );
     });
     const { id } = await visitor.logIn(7);
     const { authenticatedAtMs } = await stored();
@@ -289,7 +344,10 @@ describe("req.session.cookie", () => {
 
     const { token } = visitor;
     const { idleExpiresAtMs = 0, lastSeenAtMs, ...session } = await stored();
-    expect([idleExpiresAtMs - lastSeenAtMs, session.authenticatedAtMs]).toEqual([30 * DAY_MS, authenticatedAtMs]);
+    expect([idleExpiresAtMs - lastSeenAtMs, session.authenticatedAtMs]).toEqual([
+      30 * DAY_MS,
+      authenticatedAtMs,
+    ]);
     expect(Math.round((visitor.cookie("__Host-session")?.TTL() ?? 0) / DAY_MS)).toBe(30);
     await visitor.open("/remember");
     expect(visitor.token).toBe(token);
@@ -305,7 +363,9 @@ describe("req.session.cookie", () => {
 
     const cookies = (await visitor.send(path)).headers.getSetCookie();
 
-    expect(cookies.filter((each) => /^__Host-session=cc1_.*; Expires=/.test(each))).toHaveLength(count);
+    expect(cookies.filter((each) => /^__Host-session=cc1_.*; Expires=/.test(each))).toHaveLength(
+      count,
+    );
   });
 
   it("is not renewed by a slow request after a login has replaced it", async () => {

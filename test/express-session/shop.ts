@@ -17,7 +17,10 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
   });
   onTestFinished(() => authority.close());
   async function start() {
-    const middleware = session(connect(authority.address), { saveUninitialized: false, ...options });
+    const middleware = session(connect(authority.address), {
+      saveUninitialized: false,
+      ...options,
+    });
     return await startApplication(middleware, routes);
   }
   const visitor = new Visitor([await start(), await start()]);

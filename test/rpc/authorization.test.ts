@@ -59,7 +59,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { readFailure } from "../../fixtures/session-api.js";
 import { claims } from "./provider-calls.js";
 
-// S-27 and S-28: every method × (five roles and no caller) × (own tenant, foreign tenant), each
+// S-27 and S-28: every method × (six roles and no caller) × (own tenant, foreign tenant), each
 // cell as a call on a real connection, all of them expected from the one table.
 
 const METHODS = {
@@ -155,7 +155,7 @@ describe("the table of methods and roles", () => {
   });
 
   it("has no cell that is not tested", () => {
-    expect(CELLS).toHaveLength(NAMES.length * 6 * 2);
+    expect(CELLS).toHaveLength(NAMES.length * 7 * 2);
     expect(CELLS.length).toBeGreaterThanOrEqual(200);
   });
 });

@@ -1,7 +1,7 @@
-import { resolveOptions } from "#client/options/client-options.js";
-import { createGrpcTransport } from "#client/transport/grpc-transport.js";
 import { EventEmitter, once } from "node:events";
 
+import { resolveOptions } from "#client/options/client-options.js";
+import { createGrpcTransport } from "#client/transport/grpc-transport.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 

@@ -8,7 +8,7 @@ import { SessionLoader } from "../express-session/session-loader.js";
 import { SessionTracker } from "../express-session/session-tracker.js";
 import type { SessionClient } from "../session-client.js";
 import { useDictionaryMode } from "../web/dictionary-mode.js";
-import { writeHeadersInTime } from "../web/node-http.js";
+import { isHttpResponse, writeHeadersInTime } from "../web/node-http.js";
 import type { ResponseHeaders } from "../web/session-gate.js";
 
 export type {
@@ -19,7 +19,7 @@ export type {
 } from "../express-session/options.js";
 export type { SessionValues } from "../express-session/session-data.js";
 // This also declares the type of `request.coatcheck`.
-export { SessionRefusal } from "./express.js";
+export { relayFormPost, SessionRefusal } from "./express.js";
 
 /** The middleware that sets `request.session`, `request.sessionID` and `request.coatcheck`. */
 export type SessionMiddleware = (
@@ -47,6 +47,11 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
     const { visit } = loaded;
     request.coatcheck = visit.coatcheck;
     const tracker = new SessionTracker(loaded);
+    if (!isHttpResponse(response)) {
+      // A WebSocket handshake has no response to hold, so its handlers must call `save`.
+      writeHeadersInTime(visit, response);
+      return;
+    }
     function writeHeaders(headers: ResponseHeaders): void {
       const expires = tracker.finishCookie();
       visit.writeHeaders({
@@ -59,9 +64,14 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
   }
 
   return (request, response, next) => {
-    if (Reflect.get(request, "session")) next();
+    if ((request as { session?: object | null }).session) next();
     // Express 4 ignores a promise that a middleware returns, so pass errors to `next`.
-    else attach(request as Request, response, next).then(() => { next(); }).catch(next);
+    else
+      attach(request as Request, response, next)
+        .then(() => {
+          next();
+        })
+        .catch(next);
   };
 }
 

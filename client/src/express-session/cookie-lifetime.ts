@@ -1,5 +1,19 @@
 import type { Clock } from "../base/clock.js";
 
+/* eslint-disable no-restricted-syntax -- a cookie's expiry is a wall-clock time, and no lease */
+
+/** Returns the time left until a cookie expires. */
+export function msUntil(expires: Date, clock: Clock): number {
+  return expires.getTime() - clock.wallMs();
+}
+
+/** Returns the expiry of a cookie with this lifetime. */
+export function dateAfter(maxAge: number, clock: Clock): Date {
+  return new Date(clock.wallMs() + maxAge);
+}
+
+/* eslint-enable no-restricted-syntax */
+
 /** `req.session.cookie`. A handler can change the lifetime, and only read the other attributes. */
 export class CookieLifetime {
   /** The lifetime that `touch` restores, in ms, or null if the cookie ends with the browser. */
@@ -23,17 +37,17 @@ export class CookieLifetime {
   }
 
   get maxAge(): number | null {
-    return this.#expires === null ? null : this.#expires.getTime() - this.#clock.wallMs();
+    return this.#expires === null ? null : msUntil(this.#expires, this.#clock);
   }
 
   set maxAge(given: unknown) {
-    const nowMs = this.#clock.wallMs();
-    const ms = given instanceof Date ? given.getTime() - nowMs : given;
+    const ms = given instanceof Date ? msUntil(given, this.#clock) : given;
     if (typeof ms !== "number" && Boolean(ms)) {
       throw new TypeError("maxAge must be a number or Date");
     }
     this.originalMaxAge = typeof ms === "number" && Number.isFinite(ms) ? ms : null;
-    this.#expires = this.originalMaxAge === null ? null : new Date(nowMs + this.originalMaxAge);
+    this.#expires =
+      this.originalMaxAge === null ? null : dateAfter(this.originalMaxAge, this.#clock);
   }
 
   toJSON(): object {

@@ -56,7 +56,9 @@ export class HeldResponse {
     if (isDue) this.#phase = output === "end" ? "ended" : "streaming";
     const work = isDue ? this.#hold.prepare() : undefined;
     if (work === undefined) return this.#original[output].apply(this.#response, given);
-    void this.#wait(work, [output, given]);
+    this.#wait(work, [output, given]).catch((error: unknown) => {
+      this.#fail(error);
+    });
     return heldResult;
   }
 
@@ -64,16 +66,12 @@ export class HeldResponse {
     const response = this.#response;
     const queue = (this.#queue = [first]);
     const restore = response.headersSent ? undefined : freezeHead(response);
-    try {
-      await work.finally(restore);
-      this.#queue = undefined;
-      this.#original[first[0]].apply(response, first[1]);
-      for (const [output, given] of queue.slice(1)) this.#call(output, given);
-      const isBlocked = queue.some(([output]) => output === "write");
-      if (isBlocked && !this.#isHeld() && !response.writableNeedDrain) response.emit("drain");
-    } catch (error) {
-      this.#fail(error);
-    }
+    await work.finally(restore);
+    this.#queue = undefined;
+    this.#original[first[0]].apply(response, first[1]);
+    for (const [output, given] of queue.slice(1)) this.#call(output, given);
+    const isBlocked = queue.some(([output]) => output === "write");
+    if (isBlocked && !this.#isHeld() && !response.writableNeedDrain) response.emit("drain");
   }
 
   #isHeld(): boolean {

@@ -6,6 +6,7 @@ import type { Session } from "../base/session.js";
 import { unsignedId } from "../web/imported-cookie.js";
 import type { Secret } from "../web/signatures.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
+import { dateAfter } from "./cookie-lifetime.js";
 import type { OldStore, SessionOptions } from "./options.js";
 import { seal, unseal } from "./sealed-id.js";
 import {
@@ -95,7 +96,7 @@ export class OldSessions {
       state.validation = { kind: "invalid", outcome: "revoked" };
     } else if (store.touch !== undefined) {
       const { maxAge = null } = decodeSettings(session.attributes) ?? {};
-      const expires = maxAge === null ? null : new Date(parts.clock.wallMs() + maxAge);
+      const expires = maxAge === null ? null : dateAfter(maxAge, parts.clock);
       const cookie = { ...(record["cookie"] as object), originalMaxAge: maxAge, maxAge, expires };
       await promisify(store.touch.bind(store))(id, { ...record, cookie } as never);
     }
@@ -105,7 +106,8 @@ export class OldSessions {
 /** False if the request belongs to a logged-in user, or to a session that may still be live. */
 function mayMove({ validation, cookies }: VisitState<Request>): boolean {
   if (cookies === undefined) return false;
-  if (validation.kind !== "invalid") return validation.kind === "valid" && validation.session.subject === "";
+  if (validation.kind !== "invalid")
+    return validation.kind === "valid" && validation.session.subject === "";
   return validation.outcome !== "rotated" && validation.outcome !== "binding-mismatch";
 }
 

@@ -162,7 +162,8 @@ export function readSessionOptions(given: SessionOptions): SessionOptions {
   const { path = "/", httpOnly = true, priority, sameSite } = options.cookie ?? {};
   const ignored = [
     options.resave === true && "resave: true, because only changed keys are written",
-    path !== "/" && "cookie.path, because the session cookie always covers the whole site. Give each application on a host its own name and clientId",
+    path !== "/" &&
+      "cookie.path, because the session cookie always covers the whole site. Give each application on a host its own name and clientId",
     !httpOnly && "cookie.httpOnly: false, because scripts must not read the session token",
     priority !== undefined && "cookie.priority, because the session cookie never has one",
     sameSite === false && 'cookie.sameSite: false, and uses "lax". Set "none" for cross-site use',

@@ -84,7 +84,9 @@ export function decodeValues(attributes: ReadonlyMap<string, string>): SessionVa
 
 /** Returns the adapter's record, or undefined for a session that it did not create. */
 export function decodeSettings(attributes?: ReadonlyMap<string, string>): Settings | undefined {
-  const { maxAge, idleMs, oldId } = Object(decode(attributes?.get("cookie") ?? "null")) as SessionValues;
+  const { maxAge, idleMs, oldId } = Object(
+    decode(attributes?.get("cookie") ?? "null"),
+  ) as SessionValues;
   if (typeof idleMs !== "number") return undefined;
   return {
     maxAge: typeof maxAge === "number" ? maxAge : null,

@@ -67,7 +67,7 @@ export class SessionLoader {
     const gate = this.#plainGate && !this.#isHttps(request) ? this.#plainGate : this.#gate;
     const visit = await gate.open(request);
     if (visit.refusal !== undefined) throw visit.refusal;
-    const state = SessionActions.stateOf(visit.coatcheck as SessionActions<Request>);
+    const state = SessionActions.stateOf<Request>(visit.coatcheck);
     const { clientId = "" } = this.#options;
     // Separate secrets kept applications apart. One's user ids may mean other users in another.
     if (state.session !== undefined && state.session.clientId !== clientId) {

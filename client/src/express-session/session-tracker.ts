@@ -4,11 +4,19 @@ import type { Request } from "express";
 
 import { errorClassOf } from "../base/errors.js";
 import type { Session } from "../base/session.js";
+import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 import type { VisitState } from "../web/visit-state.js";
-import { CookieLifetime } from "./cookie-lifetime.js";
+import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
-import { decodeSettings, decodeValues, type Draft, isSameDraft, subjectOf, toDraft } from "./session-data.js";
+import {
+  decodeSettings,
+  decodeValues,
+  type Draft,
+  isSameDraft,
+  subjectOf,
+  toDraft,
+} from "./session-data.js";
 import type { Loaded } from "./session-loader.js";
 import { type Done, SessionObject } from "./session-object.js";
 import { StoredSession } from "./stored-session.js";
@@ -169,18 +177,21 @@ export class SessionTracker {
       request.header("sec-fetch-site") === "cross-site" &&
       (request.method !== "GET" || request.header("sec-fetch-dest") !== "document");
     const isWanted = this.#options.saveUninitialized ?? true;
-    return isWanted && cookies !== undefined && !isRotated && !isWithheld;
+    // Socket.IO polls often, and a bearer token's client ignores cookies.
+    const takesCookie = cookies !== undefined && request.isTransport !== true;
+    return isWanted && takesCookie && !isRotated && !isWithheld;
   }
 
   #load(session: Session): void {
     const { sessionId, subject, attributes } = session;
     const settings = decodeSettings(attributes);
-    const values = decodeValues(attributes);
+    const { [PERSISTENT_ATTRIBUTE]: isPersistent, ...values } = decodeValues(attributes);
     // `coatcheck import` and the other adapters store the user only as the subject.
     if (settings === undefined && subject !== "" && this.#options.subject === undefined) {
       values["passport"] ??= { user: subject };
     }
-    this.#loadedMaxAge = settings === undefined ? this.#defaultMaxAge() : settings.maxAge;
+    const maxAge = isPersistent === false ? null : this.#defaultMaxAge();
+    this.#loadedMaxAge = settings === undefined ? maxAge : settings.maxAge;
     const id = attributes.get("id") ?? this.#old.idOf(session) ?? sessionId;
     const loaded = this.#install(id, this.#loadedMaxAge, values);
     this.#stored.markSaved(toDraft(loaded, loaded.id));
@@ -193,7 +204,7 @@ export class SessionTracker {
 
   #defaultMaxAge(): number | null {
     const { maxAge, expires } = this.#options.cookie ?? {};
-    return maxAge ?? (expires ? expires.getTime() - this.#state.parts.clock.wallMs() : null);
+    return maxAge ?? (expires ? msUntil(expires, this.#state.parts.clock) : null);
   }
 
   #install(id: string, maxAge: number | null, values: object): SessionObject {

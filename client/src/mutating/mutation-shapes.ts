@@ -49,7 +49,7 @@ const DEADLINE_MS_MAX = 3_600_000;
 const PAGE_SIZE_MAX = 500;
 const KEYS_MAX = 64;
 /** No policy allows more attributes than this. */
-const ATTRIBUTES_MAX = 1_024;
+const ATTRIBUTES_MAX = 256;
 /**
  * The longest timeout that a policy may have: 400 days, which is also the browsers' limit for
  * cookies.

@@ -177,7 +177,7 @@ export const textsByName: Kind<Readonly<Record<string, string>>> = (given, optio
   const takes = "a plain object or a Map whose values are strings";
   const isMap = types.isMap(given) && [...given.keys()].every(isText);
   if (!isMap && !isPlainObject(given)) throw wrongValue(option, takes, given);
-  const entries = isMap ? [...given] : Object.entries(given);
+  const entries: [unknown, unknown][] = isMap ? [...given] : Object.entries(given);
   if (!entries.every((entry): entry is [string, string] => isText(entry[1]))) {
     const [, value] = entries.find((entry) => !isText(entry[1])) ?? [];
     throw new InvalidArgumentError(option, `${takes}; one value is ${describeValue(value)}`);

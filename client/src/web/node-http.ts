@@ -60,7 +60,7 @@ export function onNodeEnd(bindings: unknown, listener: () => void): void {
 }
 
 /** False for an upgraded socket, and for the stand-in that Engine.IO passes with a handshake. */
-function isHttpResponse(end: object): boolean {
+export function isHttpResponse(end: object): boolean {
   return "hasHeader" in end;
 }
 

@@ -66,8 +66,9 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   /** Returns the state behind the actions, for an adapter that needs more than they offer. */
-  static stateOf<Native>(actions: SessionActions<Native>): VisitState<Native> {
-    return actions.#state;
+  static stateOf<Native>(coatcheck: RequestSession): VisitState<Native> {
+    if (#state in coatcheck) return coatcheck.#state as VisitState<Native>;
+    throw new TypeError("Expected the `coatcheck` object of a request");
   }
 
   get session(): Session | undefined {

@@ -79,7 +79,7 @@ export const COOKIE: Shape<CookieOptions> = {
 export type CookieKind = "session" | "csrf" | "recovery" | "version";
 
 /** The attribute with which `coatcheck import` marks a session whose old cookie had no expiry. */
-const PERSISTENT_ATTRIBUTE = "coatcheck.persistent";
+export const PERSISTENT_ATTRIBUTE = "coatcheck.persistent";
 
 /** The life of the version cookie, in seconds. It outlasts the longest staleness bound. */
 const VERSION_MAX_AGE = 60;

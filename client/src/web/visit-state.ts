@@ -132,7 +132,8 @@ export class VisitState<Native> {
     const { token, validation, sessions } = this;
     if (token === undefined || validation.kind !== "valid" || validation.superseded) return;
     const latest = sessions.peek(token, { touch: false }) ?? validation;
-    if (latest.kind === "valid" && !latest.superseded) this.cookies?.renew(token, validation.session);
+    if (latest.kind === "valid" && !latest.superseded)
+      this.cookies?.renew(token, validation.session);
   }
 
   /** Leaves the request without a session, and clears the cookies. */
