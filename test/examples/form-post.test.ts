@@ -1,3 +1,6 @@
+import { relayFormPost } from "@coatcheck/client/express";
+import { session } from "@coatcheck/client/express-session";
+import express from "express";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
@@ -57,4 +60,29 @@ describe.for(Object.entries(CALLBACKS))("a form_post callback in %s", ([, start]
     expect((await sessions.list("ada")).sessions).toEqual([]);
     expect(tab.url()).toBe(`http://localhost:${port}/callback?from=provider`);
   });
+});
+
+it("brings req.session to a form_post callback behind the replacement for express-session", async () => {
+  const { sessions } = await openSite(onNode);
+  const app = express();
+  app.post("/callback", relayFormPost);
+  app.use(
+    express.urlencoded(),
+    session(sessions, { policy: "default", cookie: { secure: true, sameSite: "lax" } }),
+  );
+  app.all("/:page", (request, response) => {
+    if (request.params.page === "shop") Object.assign(request.session, { cart: "coat" });
+    response
+      .type("text")
+      .send(`${request.params.page}: ${String(Reflect.get(request.session, "cart"))}`);
+  });
+  const origin = `http://localhost:${await serve(app)}`;
+  const tab = await browser.newPage();
+  onTestFinished(() => tab.close());
+  await tab.goto(`${origin}/shop`);
+  await tab.goto(`${await startProvider(`${origin}/callback`)}/ada`);
+
+  await tab.getByRole("button").click();
+
+  expect(await tab.getByText(/^callback: /).innerText()).toBe("callback: coat");
 });

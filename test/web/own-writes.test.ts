@@ -3,8 +3,9 @@ import { EventEmitter, once } from "node:events";
 import { resolveOptions } from "#client/options/client-options.js";
 import { createGrpcTransport } from "#client/transport/grpc-transport.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
-import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
 
@@ -52,19 +53,17 @@ async function openReader(maxStalenessMs = 30_000) {
     resolveOptions({ ...names, target: authority.address, credentials: "plaintext" }),
   );
   const link = { calls: 0, onReply: (): unknown => undefined };
-  const reader = createSessionClient({
-    ...names,
-    deadlineMs: 30_000,
-    transport: {
-      ...real,
-      async validate(call, options) {
-        const reply = await real.validate(call, options);
-        link.calls += 1;
-        await link.onReply();
-        return reply;
-      },
+  const transport = {
+    ...real,
+    streamValidation: undefined,
+    async validate(...call: Parameters<typeof real.validate>) {
+      const reply = await real.validate(...call);
+      link.calls += 1;
+      await link.onReply();
+      return reply;
     },
-  });
+  };
+  const reader = createSessionClient({ ...names, deadlineMs: 30_000, transport });
   onTestFinished(() => reader.close());
   const browser = new Browser([await startApplication(onNode, reader, {})]);
   const { token, session } = await sessions.create({ subject: "ada" });
@@ -149,11 +148,11 @@ describe("the version cookie", () => {
     const held = once(replies, "release");
     link.onReply = () => held;
     const early = browser.get("user");
-    await vi.waitUntil(() => link.calls === 1);
+    await eventually(() => link.calls === 1);
     await write("hat");
 
     const late = cartOf(browser);
-    await vi.waitUntil(() => reader.status().counters.misses === 2);
+    await eventually(() => reader.status().counters.misses === 2);
     replies.emit("release");
 
     expect(await late).toBe("hat");

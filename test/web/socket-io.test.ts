@@ -3,6 +3,7 @@ import { createServer } from "node:http";
 import { connect } from "node:net";
 
 import { coatcheck, type ExpressOptions } from "@coatcheck/client/express";
+import { session } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { Server } from "socket.io";
 import { io, type ManagerOptions, type Socket } from "socket.io-client";
@@ -21,12 +22,16 @@ const TRANSPORTS: [string, string[]][] = [
   ["WebSocket", ["websocket"]],
 ];
 
-async function start({ isRequired = true, ...options }: ExpressOptions & { isRequired?: boolean }) {
+async function start({
+  use = "required",
+  ...options
+}: ExpressOptions & { use?: "required" | "optional" | "replacement" }) {
   const { sessions, clock } = await openSite(onNode);
   const auth = coatcheck(sessions, { clock, ...options });
+  const replacement = session(sessions, { policy: "default", cookie: { secure: true } });
   const server = createServer();
   const sockets = new Server(server);
-  sockets.engine.use(isRequired ? auth.require() : auth);
+  sockets.engine.use({ required: auth.require(), optional: auth, replacement }[use]);
   sockets.on("connection", (socket) => {
     const { coatcheck: user } = socket.request as Request;
     socket.on("who", (reply: (who: string) => void) => {
@@ -75,8 +80,8 @@ describe.for(TRANSPORTS)("Socket.IO over %s", ([, transports]) => {
     const socket = open(transports, { cookie });
     expect(await socket.emitWithAck("who")).toBe("ada");
     await eventually(() => socket.io.engine.transport.name === transports.at(-1));
-    const [session] = (await sessions.list("ada")).sessions;
-    expect(session?.updatedAtMs).toBe(session?.createdAtMs);
+    const [stored] = (await sessions.list("ada")).sessions;
+    expect(stored?.updatedAtMs).toBe(stored?.createdAtMs);
     expect(sessions.status().followers).toBe(1);
     const disconnected = next(socket, "disconnect");
 
@@ -84,6 +89,18 @@ describe.for(TRANSPORTS)("Socket.IO over %s", ([, transports]) => {
 
     await disconnected;
     expect(sessions.status().followers).toBe(0);
+  });
+
+  it("works with the replacement for express-session", async () => {
+    const { sessions, open, cookie } = await start({ use: "replacement" });
+    const socket = open(transports, { cookie });
+    expect(await socket.emitWithAck("who")).toBe("ada");
+    await eventually(() => socket.io.engine.transport.name === transports.at(-1));
+    const disconnected = next(socket, "disconnect");
+
+    await sessions.revokeSubject("ada");
+
+    expect(await disconnected).toBe("io server disconnect");
   });
 
   it("refuses an ended session and another origin, also with onRefusal", async () => {
@@ -100,7 +117,7 @@ describe.for(TRANSPORTS)("Socket.IO over %s", ([, transports]) => {
   });
 
   it("connects without a session if none is required, whatever the cookie holds", async () => {
-    const { open } = await start({ isRequired: false });
+    const { open } = await start({ use: "optional" });
     const { browser: elsewhere } = await openSite(onNode);
     await elsewhere.logIn();
 

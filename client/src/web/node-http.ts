@@ -68,7 +68,7 @@ export function isHttpResponse(end: object): boolean {
 export function writeHeadersInTime(visit: Visit, response: ServerResponse): void {
   if (!isHttpResponse(response)) {
     // The WebSocket library writes the response, so no cookie can be set.
-    visit.writeHeaders(new Headers());
+    visit.writeHeaders({ has: () => false, set: () => undefined, append: () => undefined });
     return;
   }
   onHeaders(response, () => {
