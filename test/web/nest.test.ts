@@ -70,6 +70,13 @@ async function runRecipe(variables: Record<string, unknown>): Promise<common.INe
   return await run(...Object.values(given));
 }
 
+it("gives a refusal the property from which NestJS's default filter takes the status", () => {
+  const refusal = new forExpress.SessionRefusal("revoked");
+
+  expect(new core.BaseExceptionFilter().isHttpError(refusal)).toBeTruthy();
+  expect(refusal.statusCode).toBe(401);
+});
+
 it("refuses with the right HTTP and gRPC statuses in NestJS, as the manual sets it up", async () => {
   const { sessions } = await openSite(onNode);
   common.Logger.overrideLogger(false);

@@ -29,7 +29,7 @@ const PAGE_HEADERS = {
 };
 
 /** A response that is independent of any framework. */
-export interface RelayResponse {
+interface RelayResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;

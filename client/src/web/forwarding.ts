@@ -8,7 +8,7 @@ export const FORWARDED_HEADER = "coatcheck-forwarded";
 const DEVICE_ID_LENGTH_MAX = 256;
 
 /** The content of the forwarding header. */
-export interface Forwarded {
+interface Forwarded {
   readonly binding: PresentedBinding;
   readonly version: number | undefined;
 }

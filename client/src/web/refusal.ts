@@ -91,7 +91,11 @@ export class SessionRefusal extends Error {
     };
   }
 
-  /** The same as `status`, under the name that NestJS's default exception filter reads. */
+  /**
+   * The same as `status`, under the name that NestJS's default exception filter reads.
+   *
+   * @public
+   */
   get statusCode(): 401 | 403 | 503 {
     return this.status;
   }
