@@ -159,8 +159,9 @@ const FORBIDDEN_SYNTAX = {
   "server/src/**/*.ts": PRODUCT_SYNTAX,
   "server/src/configuration/environment/read-environment.ts": [PLAIN_SECRET, NEW_DATE],
   "client/src/**/*.ts": [...PRODUCT_SYNTAX, TOP_LEVEL_AWAIT, WALL_CLOCK],
-  // These need the wall clock: JWT expiry, suspend detection, metrics, gRPC deadlines, login time.
-  "client/src/{adapters/assertions,base/{clock,instant},cache/{entry-table,event-applier,validation-cache},transport/{store-probe,unary-call},web/session-actions}.ts":
+  // These need the wall clock: JWT expiry, suspend detection, metrics, gRPC deadlines, login time
+  // and cookie expiry.
+  "client/src/{adapters/assertions,base/{clock,instant},cache/{entry-table,event-applier,validation-cache},express-session/cookie-lifetime,transport/{store-probe,unary-call},web/session-actions}.ts":
     [...PRODUCT_SYNTAX, TOP_LEVEL_AWAIT],
 };
 

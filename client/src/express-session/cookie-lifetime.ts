@@ -1,7 +1,5 @@
 import type { Clock } from "../base/clock.js";
 
-/* eslint-disable no-restricted-syntax -- a cookie's expiry is a wall-clock time, and no lease */
-
 /** Returns the time left until a cookie expires. */
 export function msUntil(expires: Date, clock: Clock): number {
   return expires.getTime() - clock.wallMs();
@@ -11,8 +9,6 @@ export function msUntil(expires: Date, clock: Clock): number {
 export function dateAfter(maxAge: number, clock: Clock): Date {
   return new Date(clock.wallMs() + maxAge);
 }
-
-/* eslint-enable no-restricted-syntax */
 
 /** `req.session.cookie`. A handler can change the lifetime, and only read the other attributes. */
 export class CookieLifetime {

@@ -24,7 +24,7 @@ import type {
   RequestSession,
   StartOptions,
 } from "./request-session.js";
-import { abortedFollow, orUnavailable, type VisitState } from "./visit-state.js";
+import { abortedFollow, orUnavailable, VisitState } from "./visit-state.js";
 
 const LOGIN: Shape<LoginOptions> = {
   subject: name,
@@ -67,7 +67,8 @@ export class SessionActions<Native> implements RequestSession {
 
   /** Returns the state behind the actions, for an adapter that needs more than they offer. */
   static stateOf<Native>(coatcheck: RequestSession): VisitState<Native> {
-    if (#state in coatcheck) return coatcheck.#state as VisitState<Native>;
+    const state: unknown = #state in coatcheck && coatcheck.#state;
+    if (state instanceof VisitState) return state as VisitState<Native>;
     throw new TypeError("Expected the `coatcheck` object of a request");
   }
 
