@@ -46,6 +46,7 @@ export class CookieLifetime {
       this.originalMaxAge === null ? null : dateAfter(this.originalMaxAge, this.#clock);
   }
 
+  /** @public `JSON.stringify` calls it. */
   toJSON(): object {
     return { ...Object.fromEntries(Object.entries(this)), expires: this.#expires };
   }

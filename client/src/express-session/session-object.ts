@@ -5,7 +5,7 @@ import type { SessionValues } from "./session-data.js";
 export type Done = (error?: unknown) => void;
 
 /** The operations behind a session's methods. */
-interface Operations {
+export interface Operations {
   save(session: SessionObject, done?: Done): void;
   reload(done?: Done): void;
   regenerate(done?: Done): void;
@@ -35,21 +35,25 @@ export class SessionObject {
     return this.#id;
   }
 
+  /** @public The application calls it. */
   save(done?: Done): this {
     this.#operations.save(this, done);
     return this;
   }
 
+  /** @public The application calls it. */
   reload(done?: Done): this {
     this.#operations.reload(done);
     return this;
   }
 
+  /** @public The application calls it. */
   regenerate(done?: Done): this {
     this.#operations.regenerate(done);
     return this;
   }
 
+  /** @public The application calls it. */
   destroy(done?: Done): this {
     this.#operations.destroy(done);
     return this;

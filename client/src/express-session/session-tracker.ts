@@ -18,7 +18,7 @@ import {
   toDraft,
 } from "./session-data.js";
 import type { Loaded } from "./session-loader.js";
-import { type Done, SessionObject } from "./session-object.js";
+import { type Done, type Operations, SessionObject } from "./session-object.js";
 import { StoredSession } from "./stored-session.js";
 
 /** The properties that express-session adds to a request. */
@@ -28,7 +28,7 @@ interface SessionRequest {
 }
 
 /** Provides `req.session` for one request, and decides when to save it. */
-export class SessionTracker {
+export class SessionTracker implements Operations {
   readonly #state: VisitState<Request>;
   readonly #request: SessionRequest;
   readonly #options: SessionOptions;
