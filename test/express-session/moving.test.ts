@@ -1,6 +1,6 @@
 import { session } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
-import { expect, it, vi } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 
 import { connect } from "../web/site.js";
 import { startApplication } from "./application.js";
@@ -128,4 +128,19 @@ it("reports a failure of the old store, and loses nothing", async () => {
   await expect(at(current)).rejects.toThrow("500 error: store is down");
 
   expect(await at(current)).toMatchObject({ user: { id: 7 } });
+});
+
+it("warns about a session that is too large to move, and lets its user log in again", async () => {
+  const { current, visitor, at } = await openBoth();
+  await visitor.open(`/set?cart=${"x".repeat(9_000)}`);
+  await visitor.logIn(7);
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  onTestFinished(() => {
+    warn.mockRestore();
+  });
+
+  expect((await at(current, "/", visitor)).user).toBeUndefined();
+
+  expect(await visitor.logIn(7)).toMatchObject({ user: { id: 7 } });
+  expect(warn.mock.calls.join()).toMatch(/could not move a session.*max_attribute_bytes/);
 });

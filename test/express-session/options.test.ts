@@ -32,6 +32,7 @@ it.each<[SessionOptions, string]>([
 
 it.each([
   [{ cookie: () => ({}) }, "a function is not supported"],
+  [{ name: "my app" }, "Invalid name"],
   [{ secret: [] }, "Invalid secret"],
   [{ store: {} }, "an express-session store"],
   [{ saveUninitialised: false }, 'Unknown option "saveUninitialised"'],

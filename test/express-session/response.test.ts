@@ -116,3 +116,23 @@ it("treats the headers as sent while it waits", async () => {
   expect(await visitor.read("/page")).toBe("200 first");
   expect(seen).toEqual([true, "ERR_HTTP_HEADERS_SENT"]);
 });
+
+it("lets server-sent events through compression although it sets a cookie", async () => {
+  const { visitor } = await serve(true, (_request, response) => {
+    response.writeHead(200, {
+      "content-type": "text/event-stream",
+      "cache-control": "no-transform",
+    });
+    response.write("data: 1\n\n");
+  });
+
+  const { headers, body } = await visitor.send("/page");
+
+  expect([headers.get("cache-control"), headers.get("content-encoding")]).toEqual([
+    "no-store, no-transform",
+    null,
+  ]);
+  expect((await body?.pipeThrough(new TextDecoderStream()).getReader().read())?.value).toBe(
+    "data: 1\n\n",
+  );
+});

@@ -4,6 +4,7 @@ import { sessionIdOf } from "@coatcheck/client";
 import type { Request, RequestHandler } from "express";
 import { describe, expect, it } from "vitest";
 
+import { ShiftedClock } from "../support/shifted-clock.js";
 import { openShop, pause } from "./shop.js";
 
 const DAY_MS = 86_400_000;
@@ -133,7 +134,8 @@ describe("the subject", () => {
     };
     const { visitor, stored } = await openShop(
       {
-        login: (_values, request) => (request.path === "/login" ? { aal: 2, provider } : undefined),
+        login: (_values, request) =>
+          Promise.resolve(request.path === "/login" ? { aal: 2, provider } : undefined),
       },
       (app) => {
         app.get(
@@ -211,6 +213,63 @@ describe("concurrent requests", () => {
 
     expect(await pending).toMatch(/^401 error/);
     for (const user of ["7", "8"]) expect((await sessions.list(user)).sessions).toEqual([]);
+  });
+});
+
+describe("a request that overlaps a new login", () => {
+  it("does not clear the new cookie when its own session has ended", async () => {
+    const slow = pause();
+    const { visitor } = await openShop({}, (app) => {
+      app.get(
+        "/slow",
+        slow.handler,
+        changing((request) => (request.session.theme = "dark")),
+      );
+    });
+    visitor.instances = visitor.instances.slice(0, 1);
+    await visitor.logIn(7);
+    const pending = visitor.read("/slow");
+    await slow.reached;
+
+    await visitor.open("/logout");
+    await visitor.logIn(7);
+    slow.release();
+
+    expect(await pending).toMatch(/^401/);
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
+  });
+
+  it("gets a new cookie only once the browser seems to have missed the login's", async () => {
+    const clock = new ShiftedClock();
+    const { visitor } = await openShop({ clock, saveUninitialized: true });
+    visitor.instances = visitor.instances.slice(0, 1);
+    await visitor.open();
+    const late = visitor.copy();
+    await visitor.logIn(7);
+
+    const responses = [await late.send("/"), await late.send("/set?cart=hat")];
+    expect(responses.map(({ status, headers }) => [status, headers.getSetCookie()])).toEqual([
+      [200, []],
+      [401, []],
+    ]);
+
+    clock.shiftMs = 10_001;
+    expect(await late.open("/set?cart=hat")).toMatchObject({ cart: "hat" });
+  });
+
+  it("keeps the user logged in if several requests lengthen the lifetime", async () => {
+    const { visitor } = await openShop({}, (app) => {
+      app.get(
+        "/remember",
+        changing((request) => (request.session.cookie.maxAge = 30 * DAY_MS)),
+      );
+    });
+    await visitor.logIn(7);
+
+    const responses = await Promise.all([1, 2, 3, 4].map(() => visitor.send("/remember")));
+
+    expect(responses.flatMap(({ headers }) => headers.getSetCookie())).toHaveLength(1);
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
   });
 });
 

@@ -8,7 +8,7 @@ import { coatcheck as forExpress } from "@coatcheck/client/express";
 import { coatcheck as forFastify } from "@coatcheck/client/fastify";
 import { coatcheck as forFetch } from "@coatcheck/client/fetch";
 import {
-  type BackChannelLogout,
+  type LogoutHandler,
   backChannelLogout,
   type BackChannelLogoutOptions,
   providerLogin,
@@ -66,7 +66,7 @@ async function kindOf(presented = token): Promise<string> {
 function handler(
   options: Partial<BackChannelLogoutOptions> = {},
   client = sessions,
-): BackChannelLogout {
+): LogoutHandler {
   const logger = {
     info: () => undefined,
     warn: (_: string, fields: unknown) => logged.push(fields),

@@ -1,5 +1,5 @@
 export {
-  type BackChannelLogout,
+  type LogoutHandler,
   backChannelLogout,
   type BackChannelLogoutOptions,
 } from "../oidc/back-channel-logout.js";

@@ -2,6 +2,7 @@ import { promisify } from "node:util";
 
 import type { Request } from "express";
 
+import { SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
 import { unsignedId } from "../web/imported-cookie.js";
 import type { Secret } from "../web/signatures.js";
@@ -28,6 +29,7 @@ export class OldSessions {
   /** The secret of cookie-parser, which only requests reveal. */
   parserSecret: string | undefined;
   readonly #options: SessionOptions;
+  #hasWarned = false;
 
   constructor(options: SessionOptions) {
     this.#options = options;
@@ -66,17 +68,23 @@ export class OldSessions {
     const subject = subjectOf(draft.values, options);
     if (state.session !== undefined && subject === "") return false;
     const { deviceId = null, ...device } = state.binding;
-    const outcome = await orUnavailable(
-      state.sessions.importSession(id, {
-        ...(subject === "" ? { anonymous: true } : { subject }),
-        policy,
-        clientId,
-        device: { id: deviceId, ...device },
-        idleTimeoutMs: idleTimeoutOf(draft.maxAge),
-        attributes: toAttributes(draft, seal(id, this.#secrets)),
-      }),
-    );
-    return outcome === "imported" || outcome === "present";
+    const importing = state.sessions.importSession(id, {
+      ...(subject === "" ? { anonymous: true } : { subject }),
+      policy,
+      clientId,
+      device: { id: deviceId, ...device },
+      idleTimeoutMs: idleTimeoutOf(draft.maxAge),
+      attributes: toAttributes(draft, seal(id, this.#secrets)),
+    });
+    try {
+      return ["imported", "present"].includes(await orUnavailable(importing));
+    } catch (error) {
+      if (!(error instanceof SessionAuthorityError) || error.reason !== "invalid-field")
+        throw error;
+      // An error would lock the user out, even from the login page. The old record is untouched.
+      this.#reportUnmovable(error.message);
+      return false;
+    }
   }
 
   /** Deletes the old record of a session, if it was moved. */
@@ -84,6 +92,13 @@ export class OldSessions {
     const { store } = this.#options;
     const id = this.idOf(session);
     if (store !== undefined && id !== undefined) await promisify(store.destroy.bind(store))(id);
+  }
+
+  #reportUnmovable(cause: string): void {
+    const message = "could not move a session from the old store, so its request has no session";
+    this.#options.logger?.warn(message, { cause });
+    if (!this.#hasWarned) process.emitWarning(`Coatcheck: ${message}: ${cause}`);
+    this.#hasWarned = true;
   }
 
   /** Keeps the old record alive, or ends the session if an old instance has logged the user out. */

@@ -1,9 +1,18 @@
 import type { Request } from "express";
 
 import { argumentError, wrongValue } from "../base/invalid-argument.js";
-import { callback, flag, type Kind, name, oneOf, text, withMethods } from "../options/kinds.js";
+import {
+  callback,
+  flag,
+  type Kind,
+  matching,
+  name,
+  oneOf,
+  text,
+  withMethods,
+} from "../options/kinds.js";
 import { nested, readOptions, type Shape } from "../options/read-options.js";
-import type { GateOptions } from "../web/gate-options.js";
+import type { CsrfOptions, GateOptions } from "../web/gate-options.js";
 import type { LoginOptions } from "../web/request-session.js";
 import type { CookieOptions } from "../web/session-cookies.js";
 import type { SessionValues } from "./session-data.js";
@@ -49,7 +58,7 @@ export type LoginDetails = Omit<LoginOptions, "subject" | "attributes" | "remove
 /** The gate's options that this adapter passes on. */
 type SharedOptions = Pick<
   GateOptions<Request>,
-  "csrf" | "rotation" | "clientId" | "tenantId" | "binding" | "logger" | "clock"
+  "rotation" | "clientId" | "tenantId" | "binding" | "logger" | "clock"
 >;
 
 /**
@@ -64,7 +73,12 @@ export interface SessionOptions extends SharedOptions {
    */
   readonly subject?: (values: SessionValues) => unknown;
   /** Returns further details for the session of a user who logs in, such as `provider`. */
-  readonly login?: (values: SessionValues, request: Request) => LoginDetails | undefined;
+  readonly login?: (
+    values: SessionValues,
+    request: Request,
+  ) => LoginDetails | undefined | Promise<LoginDetails | undefined>;
+  /** Turns on protection against cross-site request forgery. `{}` checks the request's origin. */
+  readonly csrf?: CsrfOptions<Request>;
   /** The policy of new sessions. Defaults to `"express-session"`. */
   readonly policy?: string;
   /** The store that you used with express-session. Each session moves at its next request. */
@@ -99,6 +113,11 @@ function unchecked<Value>(): Kind<Value> {
   return (given) => given as Value;
 }
 
+const cookieName = matching(
+  /^[\w.-]{1,45}$/,
+  "1 to 45 letters, digits, underscores, dots or hyphens",
+);
+
 const COOKIE: Shape<SessionCookieOptions> = {
   maxAge: (given, option) => {
     if (typeof given === "number" && Number.isFinite(given)) return given;
@@ -132,8 +151,8 @@ const OPTIONS: Shape<SessionOptions> = {
     if (secrets.length > 0 && secrets.every(isSecret)) return secrets;
     throw wrongValue(option, "a string, a Buffer, or a non-empty array of them", given);
   },
-  name,
-  key: name,
+  name: cookieName,
+  key: cookieName,
   cookie: (given, option) => {
     if (typeof given !== "function") return nested(COOKIE)(given, option);
     throw argumentError(

@@ -2,6 +2,8 @@ import type { ServerResponse } from "node:http";
 
 import type { Request } from "express";
 
+import { BoundedMap } from "../base/bounded-map.js";
+import { sessionIdOf } from "../base/token.js";
 import type { SessionClient } from "../session-client.js";
 import type { GateOptions } from "../web/gate-options.js";
 import type { GateRequest } from "../web/gate-parts.js";
@@ -11,6 +13,10 @@ import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
 import { OldSessions } from "./old-store.js";
 import { gateCookie, type SessionOptions } from "./options.js";
+
+/** How long requests with a replaced token count as concurrent with the replacement. */
+const CONCURRENT_MS = 10_000;
+const REPLACED_MAX = 10_000;
 
 /** A request that the gate has let through. */
 export interface Loaded {
@@ -27,6 +33,8 @@ export class SessionLoader {
   /** The gate for requests without HTTPS, if `cookie.secure` is `"auto"`. */
   readonly #plainGate: SessionGate<Request> | undefined;
   readonly #old: OldSessions;
+  /** When each session's replaced token was first presented to this process. */
+  readonly #replacedAtMs = new BoundedMap<string, number>(REPLACED_MAX, () => undefined);
   #isProtocolChecked = false;
 
   constructor(sessions: SessionClient, options: SessionOptions) {
@@ -50,7 +58,10 @@ export class SessionLoader {
     };
     this.#warnIfPlain(gateRequest);
     const loaded = await this.#open(gateRequest);
-    if (!(await this.#old.move(loaded.state))) return loaded;
+    if (!(await this.#old.move(loaded.state))) {
+      this.#forgetIfStranded(loaded.state);
+      return loaded;
+    }
     // Hide the token, so that the gate exchanges the old cookie.
     const hidden = `${loaded.state.parts.cookies.nameOf()}=`;
     const cookie = (described.header("cookie") ?? "")
@@ -68,6 +79,7 @@ export class SessionLoader {
     const visit = await gate.open(request);
     if (visit.refusal !== undefined) throw visit.refusal;
     const state = SessionActions.stateOf<Request>(visit.coatcheck);
+    state.clearsRefused = false;
     const { clientId = "" } = this.#options;
     // Separate secrets kept applications apart. One's user ids may mean other users in another.
     if (state.session !== undefined && state.session.clientId !== clientId) {
@@ -75,6 +87,20 @@ export class SessionLoader {
       state.validation = NO_TOKEN;
     }
     return { visit, state, options: this.#options, old: this.#old };
+  }
+
+  /**
+   * A request with a replaced token cannot start an anonymous session, whose cookie would overwrite
+   * the successor's. A browser that keeps sending that token has missed the successor, so it can.
+   */
+  #forgetIfStranded(state: VisitState<Request>): void {
+    const { validation, token = "", parts } = state;
+    if (validation.kind !== "invalid" || validation.outcome !== "rotated") return;
+    const sessionId = sessionIdOf(token) ?? "";
+    const nowMs = parts.clock.monotonicMs();
+    const sinceMs = this.#replacedAtMs.get(sessionId) ?? nowMs;
+    this.#replacedAtMs.set(sessionId, sinceMs);
+    if (nowMs - sinceMs > CONCURRENT_MS) state.validation = NO_TOKEN;
   }
 
   /** Explains once why a test or a development server does not stay logged in. */

@@ -96,8 +96,10 @@ export class StoredSession {
     const { session, token = "" } = state;
     const saved = this.#saved;
     if (session !== undefined) {
-      await this.#revoke(session, token, reason);
-      state.forget();
+      const wasLive = await this.#revoke(session, token, reason);
+      // If a concurrent request has replaced the session, the browser may have its cookie already.
+      if (wasLive || reason !== "replaced") state.forget();
+      else Object.assign(state, { token: undefined, validation: NO_TOKEN });
     } else if (saved !== undefined && subjectOf(saved.values, this.#options) !== "") {
       this.#wasRevoked = true;
     }
@@ -105,15 +107,19 @@ export class StoredSession {
     await this.#old.destroy(session);
   }
 
-  async #revoke(session: Session, token: string, reason: RevocationReason): Promise<void> {
+  /** Returns false if the session or its token had already ended. */
+  async #revoke(session: Session, token: string, reason: RevocationReason): Promise<boolean> {
     const { sessions } = this.#state;
     // A token that a password change has replaced can still revoke its session, so check it first.
     const wasValid = (await sessions.validate(token, { touch: false })).kind !== "invalid";
     const why = { reason, initiatingEntity: "user" } as const;
     const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, why));
-    if (session.subject === "") return;
-    this.#previous = session;
-    this.#wasRevoked ||= !wasValid || !found || alreadyRevoked;
+    const wasLive = wasValid && found && !alreadyRevoked;
+    if (session.subject !== "") {
+      this.#previous = session;
+      this.#wasRevoked ||= !wasLive;
+    }
+    return wasLive;
   }
 
   async #update(draft: Draft, saved: Draft): Promise<void> {
@@ -135,7 +141,7 @@ export class StoredSession {
     if (subject !== "") {
       // A regenerated session must not escape a logout at the provider.
       const { provider } = this.#previous?.subject === subject ? this.#previous : {};
-      const details = this.#options.login?.(decodeValues(draft.values), request.native);
+      const details = await this.#options.login?.(decodeValues(draft.values), request.native);
       this.#login = { ...(provider && { provider }), ...details };
     }
     await this.#create(draft, subject, this.#login);
@@ -165,13 +171,10 @@ export class StoredSession {
   }
 
   async #create(draft: Draft, subject: string, details: LoginDetails | undefined): Promise<void> {
-    const state = this.#state;
     const { policy = POLICY } = this.#options;
     const attributes = toAttributes(draft);
     const common = { policy, idleTimeoutMs: idleTimeoutOf(draft.maxAge), attributes };
     if (subject === "") {
-      // `ensure` refuses a replaced token, but the browser may never have received its successor.
-      state.validation = NO_TOKEN;
       await this.#actions.ensure(common);
       return;
     }

@@ -41,7 +41,7 @@ export interface BackChannelLogoutOptions {
  * The handler of a back-channel logout endpoint. It responds with 200 if the logout was applied, 400
  * if the request is invalid, and 503 if the provider's keys or the authority are unavailable.
  */
-export interface BackChannelLogout {
+export interface LogoutHandler {
   /** Handles a request in Express or `node:http`, with or without a body parser before it. */
   (request: IncomingMessage, response: ServerResponse): void;
   /** Handles a Fetch API request. */
@@ -92,7 +92,7 @@ interface Reply {
 export function backChannelLogout(
   sessions: SessionClient,
   given: BackChannelLogoutOptions,
-): BackChannelLogout {
+): LogoutHandler {
   const client = withMethods("a client from createSessionClient()", ["revokeProviderSessions"]);
   readArgument(sessions, "sessions", client);
   const options = readOptions(given, OPTIONS);

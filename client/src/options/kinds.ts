@@ -175,9 +175,12 @@ export const methods: Kind<readonly string[]> = texts(0, 16);
 /** Accepts a plain object or a `Map` of strings, and returns a copy. */
 export const textsByName: Kind<Readonly<Record<string, string>>> = (given, option) => {
   const takes = "a plain object or a Map whose values are strings";
-  const isMap = types.isMap(given) && [...given.keys()].every(isText);
-  if (!isMap && !isPlainObject(given)) throw wrongValue(option, takes, given);
-  const entries: [unknown, unknown][] = isMap ? [...given] : Object.entries(given);
+  if (!types.isMap(given) && !isPlainObject(given)) throw wrongValue(option, takes, given);
+  const entries: [unknown, unknown][] = types.isMap(given) ? [...given] : Object.entries(given);
+  const odd = entries.find(([key]) => !isText(key));
+  if (odd !== undefined) {
+    throw new InvalidArgumentError(option, `${takes}; one key is ${describeValue(odd[0])}`);
+  }
   if (!entries.every((entry): entry is [string, string] => isText(entry[1]))) {
     const [, value] = entries.find((entry) => !isText(entry[1])) ?? [];
     throw new InvalidArgumentError(option, `${takes}; one value is ${describeValue(value)}`);

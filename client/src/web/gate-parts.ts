@@ -37,6 +37,8 @@ export interface GateRequest<Native> {
 export interface ResponseHeaders {
   /** Returns whether the response already has the header. */
   has(name: string): boolean;
+  /** Returns a header's value. With this method, the gate preserves `Cache-Control: no-transform`. */
+  get?(name: string): unknown;
   /** Sets a header, replacing any existing value. */
   set(name: string, value: string): unknown;
   /** Adds a header value and keeps the existing ones. */

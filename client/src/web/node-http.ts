@@ -74,6 +74,7 @@ export function writeHeadersInTime(visit: Visit, response: ServerResponse): void
   onHeaders(response, () => {
     visit.writeHeaders({
       has: (name) => response.hasHeader(name),
+      get: (name) => response.getHeader(name),
       keys: () => response.getHeaderNames(),
       set: (name, value) => response.setHeader(name, value),
       // Build a new array, because the handler's array may be shared with other responses.

@@ -22,5 +22,7 @@ export function forbidStoring(headers: ResponseHeaders): void {
   const targeted = [...(headers.keys?.() ?? [])].filter((name) => /-cache-control$/i.test(name));
   for (const name of targeted) headers.set(name, "no-store");
   for (const [name, value] of OVERRIDES) if (headers.has(name)) headers.set(name, value);
-  headers.set("cache-control", "no-store");
+  // Without this directive, compression middleware and proxies would buffer server-sent events.
+  const isVerbatim = /\bno-transform\b/i.test(String(headers.get?.("cache-control")));
+  headers.set("cache-control", isVerbatim ? "no-store, no-transform" : "no-store");
 }

@@ -50,6 +50,8 @@ export class VisitState<Native> {
   token: string | undefined;
   validation = NO_TOKEN;
   hasResponded = false;
+  /** Whether a 401 clears the cookie. A slow response could then clear that of a newer login. */
+  clearsRefused = true;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
@@ -180,7 +182,8 @@ export class VisitState<Native> {
     if (refusal.status !== 401) return refusal;
     this.validation = answer;
     // After a rotation the browser may hold the newer token already.
-    if (this.token !== undefined && answer.outcome !== "rotated") this.cookies?.clear();
+    const isUnusable = this.token !== undefined && answer.outcome !== "rotated";
+    if (isUnusable && this.clearsRefused) this.cookies?.clear();
     return refusal;
   }
 }

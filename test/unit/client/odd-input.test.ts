@@ -9,6 +9,7 @@ import {
   LIST,
   RECOVER,
   REVOKE,
+  REVOKE_PROVIDER,
   REVOKE_SUBJECT,
   REVOKE_TENANT,
   ROTATE,
@@ -147,6 +148,8 @@ function like(value: unknown): never {
   return value as never;
 }
 
+const LOGOUT = { issuer: "https://id.example", clientId: "shop", subject: "a", issuedAtMs: 1 };
+
 /** For each function of the client, one call per argument or option that can receive a value. */
 const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
   validate: {
@@ -172,6 +175,22 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
   get: {
     sessionId: (client, value) => client.get(like(value)),
     ...places(GET, (client, options) => client.get(SESSION_ID, like(options))),
+  },
+  getPrivate: {
+    sessionId: (client, value) => client.getPrivate(like(value)),
+    ...places(GET, (client, options) => client.getPrivate(SESSION_ID, like(options))),
+  },
+  importSession: {
+    foreignId: (client, value) => client.importSession(like(value)),
+    ...places(CREATE, (client, options) => client.importSession("old", like(options))),
+  },
+  revokeProviderSessions: {
+    ...places(REVOKE_PROVIDER, (client, options) =>
+      client.revokeProviderSessions(LOGOUT, like(options)),
+    ),
+    logout: (client, value) => client.revokeProviderSessions(like(value)),
+    "logout.subject": (client, value) =>
+      client.revokeProviderSessions(like({ ...LOGOUT, subject: value })),
   },
   history: {
     sessionId: (client, value) => client.history(like(value)),
@@ -359,13 +378,13 @@ describe("unexpected input to the SDK", () => {
       ["reason", () => client.revoke({ token: TOKEN }, like({ reason: "toString" }))],
       ["aal", () => client.create(like({ subject: "a", aal: 1.5 }))],
       ["authenticatedAtMs", () => client.create(like({ subject: "a", authenticatedAtMs: NaN }))],
-      ["attributes", () => client.create(like({ subject: "a", attributes: new Map() }))],
+      ["attributes", () => client.create(like({ subject: "a", attributes: new Map([[1, "a"]]) }))],
       ["subject", () => client.revokeSubject(like({}))],
       ["subject", () => client.revokeSubject("")],
       ["subject", () => client.list(like(undefined))],
       ["clientID", () => client.create(like({ subject: "a", clientID: "web" }))],
       ["toString", () => client.create(like({ subject: "a", toString: "x" }))],
-      ["remove", () => client.update(SESSION_ID, { remove: new Array<string>(65).fill("a") })],
+      ["remove", () => client.update(SESSION_ID, { remove: new Array<string>(257).fill("a") })],
       [
         "device.userAgents",
         () => client.create(like({ subject: "a", device: { userAgents: "" } })),
@@ -410,11 +429,11 @@ describe("unexpected input to the SDK", () => {
     ],
     [
       { attributes: { pin: 1234 } },
-      "Invalid attributes: expected a plain object whose values are strings; one value is a number",
+      "Invalid attributes: expected a plain object or a Map whose values are strings; one value is a number",
     ],
     [
-      { attributes: new Map() },
-      "Invalid attributes: expected a plain object whose values are strings; received a Map",
+      { attributes: new Map([[1, "a"]]) },
+      "Invalid attributes: expected a plain object or a Map whose values are strings; one key is a number",
     ],
     [
       { subject: "a", anonymous: true },

@@ -85,7 +85,7 @@ describe("the load-shedding order", () => {
     );
 
     expect(last.map((path) => SHEDDING_CLASS_OF[path])).toEqual(last.map(() => "revoke"));
-    expect(last).toHaveLength(7);
+    expect(last).toHaveLength(8);
     expect(SHEDDING_CLASS_OF[PATHS.sync]).toBe("sync");
     expect(SHEDDING_CLASSES.slice(-3)).toEqual(["validate", "sync", "revoke"]);
   });
