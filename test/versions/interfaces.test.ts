@@ -37,10 +37,13 @@ describe.each(RELEASES)("the interfaces of release $name", ({ name }) => {
   it("keep every gRPC method, field and enum value", async () => {
     const against = join(release.root, "proto/descriptors.binpb");
 
-    expect(await runToolAsync("buf", ["breaking", "--against", against])).toEqual({
-      ok: true,
-      output: "",
-    });
+    const { output } = await runToolAsync("buf", ["breaking", "--against", against]);
+
+    // The releases had no go_package, without which protoc-gen-go fails. Nothing else may differ.
+    const findings = output.split("\n").filter((line) => line.startsWith("proto/"));
+    expect(new Set(findings.map((line) => line.replace(/^[^ ]*:\d+:/, "")))).toEqual(
+      new Set(['File option "go_package" changed from "" to "coatcheck/v1".']),
+    );
   });
 
   it("keep every command, argument, flag and choice, and require nothing new", async () => {
