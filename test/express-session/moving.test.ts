@@ -142,5 +142,5 @@ it("warns about a session that is too large to move, and lets its user log in ag
   expect((await at(current, "/", visitor)).user).toBeUndefined();
 
   expect(await visitor.logIn(7)).toMatchObject({ user: { id: 7 } });
-  expect(warn.mock.calls.join()).toMatch(/could not move a session.*max_attribute_bytes/);
+  expect(String(warn.mock.calls[0]?.[0])).toMatch(/could not move a session.*max_attribute_bytes/);
 });
