@@ -1,8 +1,6 @@
 import "reflect-metadata";
 
-import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
-import { compileFunction } from "node:vm";
 
 import * as forExpress from "@coatcheck/client/express";
 import * as forGrpc from "@coatcheck/client/grpc";
@@ -14,12 +12,11 @@ import * as core from "@nestjs/core";
 import * as microservices from "@nestjs/microservices";
 import * as rxjs from "rxjs";
 import supertest from "supertest";
-import ts from "typescript";
 import { expect, it, onTestFinished } from "vitest";
 
-import { ROOT } from "../../fixtures/child.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { onNode } from "./frameworks/http.js";
+import { recipe, runModule } from "./manual.js";
 import { openSite } from "./site.js";
 
 const MODULES: Readonly<Record<string, unknown>> = {
@@ -49,25 +46,18 @@ const APPLICATION = `
   @Module({ controllers: [Till] }) class AppModule {}
 `;
 
-/** Runs the manual's two files around the application, with these free variables. */
-async function runRecipe(variables: Record<string, unknown>): Promise<common.INestApplication> {
-  const manual = readFileSync(`${ROOT}docs/sdk/frameworks.md`, "utf8");
-  const [guard = "", main = ""] = [
-    ...manual.matchAll(/^\/\/ (?:session\.guard|main)\.ts$[^`]*/gm),
-  ].map(String);
-  const { outputText } = ts.transpileModule(guard + APPLICATION + main, {
-    compilerOptions: {
-      module: ts.ModuleKind.CommonJS,
-      target: ts.ScriptTarget.ES2022,
-      experimentalDecorators: true,
-    },
-  });
-  const given = { ...variables, exports: {}, require: (name: string) => MODULES[name] };
-  const run = compileFunction(
-    `return (async () => { ${outputText}; return exports.app; })()`,
-    Object.keys(given),
-  ) as (...values: unknown[]) => Promise<common.INestApplication>;
-  return await run(...Object.values(given));
+/** Runs the manual's two files around the application, on free loopback ports. */
+async function runRecipe(sessions: unknown, url: string): Promise<common.INestApplication> {
+  const main = recipe("main.ts")
+    .replace("127.0.0.1:5000", url)
+    .replace('protoPath: "shop.proto"', "packageDefinition")
+    .replace("listen(3000)", 'listen(0, "127.0.0.1")');
+  const { app } = (await runModule(recipe("session.guard.ts") + APPLICATION + main, {
+    sessions,
+    packageDefinition,
+    require: (name: string) => MODULES[name],
+  })) as { app: common.INestApplication };
+  return app;
 }
 
 it("gives a refusal the property from which NestJS's default filter takes the status", () => {
@@ -81,17 +71,12 @@ it("refuses with the right HTTP and gRPC statuses in NestJS, as the manual sets 
   const { sessions } = await openSite(onNode);
   common.Logger.overrideLogger(false);
   const url = `127.0.0.1:${await freePort()}`;
-  const app = await runRecipe({
-    sessions,
-    grpcOptions: { url, package: "shop", packageDefinition },
-  });
+  const app = await runRecipe(sessions, url);
   const client = new Client(url, credentials.createInsecure(), { "grpc.enable_http_proxy": 0 });
   onTestFinished(async () => {
     client.close();
     await app.close();
   });
-  await app.startAllMicroservices();
-  await app.listen(0, "127.0.0.1");
   const { Pay } = packageDefinition["shop.Till"] as { Pay: MethodDefinition<object, object> };
   const pay = promisify((metadata: Metadata, done: (error: ServiceError | null) => void) => {
     client.makeUnaryRequest(

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 
 import { coatcheck, type ExpressOptions } from "@coatcheck/client/express";
 import { session } from "@coatcheck/client/express-session";
-import type { Request } from "express";
+import type { Request, RequestHandler } from "express";
 import { Server } from "socket.io";
 import { io, type ManagerOptions, type Socket } from "socket.io-client";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -12,6 +12,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { eventually } from "../../fixtures/eventually.js";
 import { serve } from "./frameworks/framework.js";
 import { onNode } from "./frameworks/http.js";
+import { recipe, runModule } from "./manual.js";
 import { openSite } from "./site.js";
 
 type Transports = NonNullable<ManagerOptions["transports"]>;
@@ -22,6 +23,10 @@ const TRANSPORTS: [string, string[]][] = [
   ["WebSocket", ["websocket"]],
 ];
 
+const { useSessions } = (await runModule(recipe("sockets.ts"))) as {
+  useSessions: (server: Server, middleware: RequestHandler) => void;
+};
+
 async function start({
   use = "required",
   ...options
@@ -31,30 +36,24 @@ async function start({
   const replacement = session(sessions, { policy: "default", cookie: { secure: true } });
   const server = createServer();
   const sockets = new Server(server);
-  sockets.engine.use({ required: auth.require(), optional: auth, replacement }[use]);
-  sockets.on("connection", (socket) => {
-    const { coatcheck: user } = socket.request as Request;
-    socket.on("who", (reply: (who: string) => void) => {
-      reply(user.session?.subject ?? "nobody");
+  useSessions(sockets, { required: auth.require(), optional: auth, replacement }[use]);
+  for (const namespace of ["/", "/chat"]) {
+    sockets.of(namespace).on("connection", (socket) => {
+      socket.on("who", (reply: (who: string) => void) => {
+        reply((socket.request as Request).coatcheck.session?.subject ?? "nobody");
+      });
     });
-    if (user.session === undefined) return;
-    const follow = user.follow();
-    if (follow.signal.aborted) socket.disconnect(true);
-    follow.signal.addEventListener("abort", () => socket.disconnect(true));
-    socket.on("disconnect", () => {
-      follow.close();
-    });
-  });
+  }
   const { port } = await serve(server);
   onTestFinished(async () => {
     server.closeAllConnections();
     await sockets.close();
   });
-  function open(transports: Transports, extraHeaders: Record<string, string>): Socket {
-    const socket = io(`http://127.0.0.1:${port}`, {
+  function open(transports: Transports, extraHeaders: Record<string, string>, path = "/"): Socket {
+    const socket = io(`http://127.0.0.1:${port}${path}`, {
       transports,
       extraHeaders,
-      reconnection: false,
+      reconnectionDelay: 50,
       forceNew: true,
     });
     onTestFinished(() => {
@@ -63,10 +62,18 @@ async function start({
     return socket;
   }
   const { token } = await sessions.create({ subject: "ada" });
-  return { sessions, clock, server, port, open, cookie: `__Host-session=${token.reveal()}` };
+  return {
+    sessions,
+    clock,
+    server,
+    sockets,
+    port,
+    open,
+    cookie: `__Host-session=${token.reveal()}`,
+  };
 }
 
-function next(socket: Socket, event: "disconnect" | "connect_error"): Promise<unknown> {
+function next(socket: Socket, event: "connect" | "disconnect" | "connect_error"): Promise<unknown> {
   return new Promise((resolve) => socket.once(event, resolve));
 }
 
@@ -91,18 +98,6 @@ describe.for(TRANSPORTS)("Socket.IO over %s", ([, transports]) => {
     expect(sessions.status().followers).toBe(0);
   });
 
-  it("works with the replacement for express-session", async () => {
-    const { sessions, open, cookie } = await start({ use: "replacement" });
-    const socket = open(transports, { cookie });
-    expect(await socket.emitWithAck("who")).toBe("ada");
-    await eventually(() => socket.io.engine.transport.name === transports.at(-1));
-    const disconnected = next(socket, "disconnect");
-
-    await sessions.revokeSubject("ada");
-
-    expect(await disconnected).toBe("io server disconnect");
-  });
-
   it("refuses an ended session and another origin, also with onRefusal", async () => {
     const { sessions, open, cookie } = await start({
       onRefusal: (_refusal, _request, response) => response.send("Please log in"),
@@ -125,6 +120,51 @@ describe.for(TRANSPORTS)("Socket.IO over %s", ([, transports]) => {
       const socket = open(transports, { cookie: `__Host-session=${value}` });
       expect(await socket.emitWithAck("who")).toBe("nobody");
     }
+  });
+});
+
+describe.for(TRANSPORTS)("a second Socket.IO namespace over %s", ([, transports]) => {
+  async function join(use: "required" | "optional" | "replacement") {
+    const started = await start({ use });
+    const socket = started.open(transports, { cookie: started.cookie }, "/chat");
+    expect(await socket.emitWithAck("who")).toBe("ada");
+    await eventually(() => socket.io.engine.transport.name === transports.at(-1));
+    return { ...started, socket };
+  }
+
+  it("disconnects at a revocation, and refuses each attempt to reconnect", async () => {
+    const { sessions, sockets, socket } = await join("required");
+    const refused = next(socket, "connect_error");
+
+    await sessions.revokeSubject("ada");
+
+    await refused;
+    await next(socket, "connect_error");
+    expect(socket.connected).toBe(false);
+    expect(sockets.of("/chat").sockets.size).toBe(0);
+    expect(sessions.status().followers).toBe(0);
+  });
+
+  it.for(["optional", "replacement"] as const)(
+    "reconnects a revoked user as a visitor with the %s middleware",
+    async (use) => {
+      const { sessions, socket } = await join(use);
+      const reconnected = next(socket, "connect");
+
+      await sessions.revokeSubject("ada");
+
+      await reconnected;
+      expect(await socket.emitWithAck("who")).toBe("nobody");
+    },
+  );
+
+  it("stops following the session when the client leaves", async () => {
+    const { sessions, socket } = await join("required");
+    expect(sessions.status().followers).toBe(1);
+
+    socket.close();
+
+    await eventually(() => sessions.status().followers === 0);
   });
 });
 
