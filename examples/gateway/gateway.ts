@@ -30,6 +30,8 @@ export class Gateway {
   readonly #state: State;
   /** The checkpoint of the last event that was matched against the connections. */
   #seen = "";
+  /** One message for each reason why a read has failed since the last sweep. */
+  readonly #readFailures = new Map<string, string>();
 
   constructor(sessions: SessionClient, state: State) {
     this.#sessions = sessions;
@@ -80,6 +82,10 @@ export class Gateway {
       ...[...this.#state.subscribers.keys()].map((sessionId) => () => this.#reread(sessionId)),
     ]);
     this.#state.save();
+    for (const message of this.#readFailures.values()) {
+      process.stderr.write(`Cannot check a stored session: ${message}\n`);
+    }
+    this.#readFailures.clear();
   }
 
   async #revalidate(connection: Connection, minRevision?: Revision): Promise<void> {
@@ -93,8 +99,13 @@ export class Gateway {
       if ((await this.#sessions.get(sessionId)).state === "active") return;
     } catch (error) {
       if (!(error instanceof SessionAuthorityError)) throw error;
+      // No retry can succeed, so stop instead of keeping the data of revoked sessions.
+      if (error.reason === "caller-not-allowed" || error.reason === "caller-unknown") throw error;
       // A failed read does not mean that the session has ended. The next sweep tries again.
-      if (error.reason !== "session-not-found") return;
+      if (error.reason !== "session-not-found") {
+        this.#readFailures.set(error.reason, error.message);
+        return;
+      }
     }
     this.#state.subscribers.delete(sessionId);
   }

@@ -1,5 +1,6 @@
 // Starts the gateway. README.md lists the environment variables.
 
+import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -10,11 +11,16 @@ import { Gateway } from "./gateway.js";
 import { State } from "./state.js";
 import { serveTopics } from "./topics.js";
 
+const keyFile = process.env["COATCHECK_SERVICE_KEY_FILE"] ?? "";
+const key = keyFile === "" ? process.env["COATCHECK_SERVICE_KEY"] : readFileSync(keyFile, "utf8");
+const serviceKey = key?.trim() ?? "";
+
 const sessions = createSessionClient({
   target: process.env["COATCHECK_TARGET"] ?? "127.0.0.1:7443",
   credentials: "plaintext", // for local development; omit it to use TLS
   tenantId: "acme",
   clientName: "gateway",
+  ...(serviceKey !== "" && { serviceKey }),
 });
 const state = new State(process.env["STATE_FILE"] ?? "gateway-state.json");
 const gateway = new Gateway(sessions, state);

@@ -1,6 +1,6 @@
 // Tests examples/gateway as a process of its own.
 
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -11,6 +11,7 @@ import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 
 import { createAuthority } from "../../fixtures/authority.js";
+import { callersSection, newServiceKey } from "../../fixtures/callers.js";
 import { type Child, startChild } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { createService } from "../../fixtures/services.js";
@@ -76,6 +77,22 @@ async function receives({ received }: Client, line: string): Promise<void> {
   });
 }
 
+/** Replaces the authority with one that identifies callers, and returns the gateway's key. */
+async function requireKeys(roles: readonly string[]): Promise<string> {
+  const [key, serviceKey] = [newServiceKey(), newServiceKey()];
+  const configurationPath = join(folder, "coatcheck.yaml");
+  const callers = callersSection([
+    { name: "gateway", roles, tenants: ["acme"], key },
+    { name: "login", roles: ["issuer", "revoker"], tenants: ["acme"], key: serviceKey },
+  ]);
+  writeFileSync(configurationPath, JSON.stringify(callers));
+  await issuer.close();
+  await authority.close();
+  authority = await createAuthority({ drainReconnectMs: 100, configurationPath });
+  issuer = createService(authority.address, { deadlineMs: 60_000, serviceKey });
+  return key;
+}
+
 function storedSubjects(): string[] {
   const state = JSON.parse(readFileSync(join(folder, "state"), "utf8")) as {
     subscribers: { subject: string }[];
@@ -128,4 +145,42 @@ it("drops the connection of an expired session, which causes no event", async ()
 
   await eventually(() => client.socket.readyState === WebSocket.CLOSED);
   expect(client.received.at(-1)).toBe("closed 4401");
+});
+
+it("prefers the service key in a file, and reports reads that fail in an outage", async () => {
+  const keyFile = join(folder, "key");
+  writeFileSync(keyFile, `${await requireKeys(["validator", "auditor"])}\n`);
+  const { child, url } = await startGateway({
+    COATCHECK_SERVICE_KEY_FILE: keyFile,
+    COATCHECK_SERVICE_KEY: newServiceKey(),
+    SWEEP_MS: "100",
+  });
+  await subscribe(url, "ada");
+  await subscribe(url, "bob");
+  await issuer.revokeSubject("bob");
+  await eventually(() => storedSubjects().length === 1);
+
+  await authority.close();
+
+  await eventually(() => child.stderr.includes("Cannot check a stored session"));
+  expect([child.hasEnded, storedSubjects()]).toEqual([false, ["ada"]]);
+});
+
+it("exits if it may not read sessions, and catches up once it may", async () => {
+  const env = { COATCHECK_SERVICE_KEY: await requireKeys(["validator"]) };
+  const { child, url } = await startGateway(env);
+  await subscribe(url, "ada");
+
+  await issuer.revokeSubject("ada");
+
+  expect((await child.exited).code).toBe(1);
+  expect(child.stderr).toContain("caller-not-allowed");
+  const key = env.COATCHECK_SERVICE_KEY;
+  const callers = callersSection([
+    { name: "gateway", roles: ["validator", "auditor"], tenants: ["acme"], key },
+  ]);
+  writeFileSync(join(folder, "coatcheck.yaml"), JSON.stringify(callers));
+  authority.reload();
+  await startGateway(env);
+  await eventually(() => storedSubjects().length === 0);
 });
