@@ -1,7 +1,7 @@
 version: v2
 clean: true
 inputs:
-  # In your own project, use the directory of the unpacked @coatcheck/proto package.
+  # A directory with the .proto files, such as the unpacked @coatcheck/proto package.
   - directory: ../../proto
     # The Go code for google/rpc comes from the module google.golang.org/genproto/googleapis/rpc.
     exclude_paths: [../../proto/google]

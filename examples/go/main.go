@@ -2,7 +2,7 @@
 // holds a tenant, a token and, optionally, the client ids to accept.
 package main
 
-//go:generate ../../node_modules/.bin/buf generate
+//go:generate npx --yes @bufbuild/buf@1 generate
 
 import (
 	"bufio"
@@ -32,12 +32,16 @@ var (
 
 func main() {
 	flag.Parse()
-	cache, err := sessioncache.New(dial(*address), *size)
+	key, err := readServiceKey()
+	if err != nil {
+		log.Fatal(err)
+	}
+	cache, err := sessioncache.New(dial(*address, key), *size)
 	if err != nil {
 		log.Fatal(err)
 	}
 	if *watch != "" {
-		conn := dial(*watch)
+		conn := dial(*watch, key)
 		go func() {
 			for {
 				log.Print(cache.Watch(context.Background(), conn))
@@ -74,13 +78,15 @@ func validate(cache *sessioncache.Cache, fields []string) string {
 	case errors.As(err, &rejected): // HTTP 401
 		return fmt.Sprintf("invalid: %v", rejected.Outcome)
 	default: // HTTP 503
-		return fmt.Sprintf("cannot tell: %v", err)
+		return fmt.Sprintf("unavailable: %v", err)
 	}
 }
 
-// dial connects without TLS or a service key, which suits only a development authority.
-func dial(address string) *grpc.ClientConn {
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+// dial connects without TLS, which suits only a development authority.
+func dial(address string, key serviceKey) *grpc.ClientConn {
+	conn, err := grpc.NewClient(address,
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithPerRPCCredentials(key))
 	if err != nil {
 		log.Fatal(err)
 	}

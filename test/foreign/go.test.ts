@@ -1,6 +1,14 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -11,9 +19,11 @@ import { RotationTrigger, SetIncidentModeRequest } from "@coatcheck/proto";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { createAuthority } from "../../fixtures/authority.js";
-import { ROOT } from "../../fixtures/child.js";
+import { callersSection, newServiceKey } from "../../fixtures/callers.js";
+import { ROOT, startProcess } from "../../fixtures/child.js";
 import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
+import { createService } from "../../fixtures/services.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 
 /* Builds examples/go as its README says, and runs it against an authority behind TCP proxies. */
@@ -65,6 +75,59 @@ describe("the source of the Go example", () => {
     expect(Object.keys(stubsIn(folder))).toContain("session_service_grpc.pb.go");
     expect(stubsIn(folder)).toEqual(stubsIn(EXAMPLE));
   });
+
+  it(
+    "builds outside the repository with the README's commands",
+    { timeout: BUILD_MS },
+    async () => {
+      const readme = readFileSync(join(EXAMPLE, "README.md"), "utf8");
+      const commands = /^cp -R [^`]*/m.exec(readme)?.[0] ?? "false";
+      const copy = join(folder, "copy");
+      mkdirSync(copy);
+      symlinkSync(ROOT, join(folder, "coatcheck"));
+      // Lets npx find buf without a download.
+      symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"));
+
+      await promisify(execFile)("sh", ["-ec", commands], { cwd: copy });
+
+      expect(readdirSync(copy)).toContain("coatcheck");
+    },
+  );
+});
+
+it("the Go example sends a service key from a file or a variable", async () => {
+  const [key, issuerKey] = [newServiceKey(), newServiceKey()];
+  const [configurationPath, keyFile] = [join(folder, "coatcheck.yaml"), join(folder, "key")];
+  const callers = callersSection([
+    { name: "go", roles: ["validator"], tenants: "*", key },
+    { name: "login", roles: ["issuer"], tenants: "*", key: issuerKey },
+  ]);
+  writeFileSync(configurationPath, JSON.stringify(callers));
+  writeFileSync(keyFile, `${key}\n`);
+  const authority = await createAuthority({ configurationPath });
+  onTestFinished(() => authority.close());
+  const issuer = createService(authority.address, { serviceKey: issuerKey, deadlineMs: 30_000 });
+  onTestFinished(() => issuer.close());
+  const input = `acme ${(await issuer.create({ subject: "alice" })).token.reveal()}\n`;
+  async function outputWith(env: Record<string, string>): Promise<string> {
+    const args = [`-address=${authority.address}`, "-timeout=30s"];
+    const program = startProcess(join(folder, "client"), args, { env, input });
+    await program.exited;
+    return program.stdout + program.stderr;
+  }
+  const answered = `${VALID}\n`;
+
+  expect(await outputWith({})).toMatch(/^unavailable: .*Unauthenticated/);
+  expect(await outputWith({ COATCHECK_SERVICE_KEY: key })).toBe(answered);
+  expect(
+    await outputWith({ COATCHECK_SERVICE_KEY_FILE: keyFile, COATCHECK_SERVICE_KEY: "other" }),
+  ).toBe(answered);
+  expect(await outputWith({ COATCHECK_SERVICE_KEY_FILE: `${keyFile}.missing` })).toContain(
+    "cannot read COATCHECK_SERVICE_KEY_FILE",
+  );
+  expect(await outputWith({ COATCHECK_SERVICE_KEY: `${key}\n${key}` })).toMatch(
+    /^[\d/: ]+the service key must be one line of printable ASCII\n$/,
+  );
 });
 
 describe("the Go example with delayed responses", () => {
@@ -90,7 +153,7 @@ describe("the Go example with delayed responses", () => {
     await sleep(SHORT_BOUND_MS);
     scene.proxy.heal();
 
-    expect(await result).toMatch(/^cannot tell: .*staleness bound/);
+    expect(await result).toMatch(/^unavailable: .*staleness bound/);
     expect(await scene.validate()).toBe(REVOKED);
   });
 
@@ -179,7 +242,7 @@ describe("the cache of the Go example", () => {
     expect(await validate()).toBe(VALID);
     await sleep(SHORT_BOUND_MS);
 
-    expect(await validate()).toMatch(/^cannot tell: .*Unavailable/);
+    expect(await validate()).toMatch(/^unavailable: .*Unavailable/);
   });
 });
 
