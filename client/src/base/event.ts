@@ -79,10 +79,13 @@ export type ResetReason = "unspecified" | "too-old" | "history-forked";
 /**
  * Why events may have been missed. Later releases may add reasons.
  *
- * - `too-old`: the events have been trimmed from the log.
+ * - `too-old`: the log no longer reaches back to the position. It was trimmed, or Redis lost all
+ *   its data while an authority instance was running.
  * - `history-forked`: the position is in a part of the log that Redis lost.
- * - `new-generation`: Redis restarted or failed over, and may have lost events or sessions.
- * - `other-deployment`: the position belongs to another deployment, or Redis lost all its data.
+ * - `new-generation`: Redis may have lost events or sessions. It restarted or failed over, or no
+ *   running authority instance could confirm its data, as after a restart of the only instance.
+ * - `other-deployment`: the position belongs to another deployment. A deployment also gets a new id
+ *   if Redis loses all its data while no authority instance is running.
  * - `position-refused`: the authority rejected the position as impossible.
  * - `tenants-changed`: the position belongs to a watch of other tenants.
  * - `late-start`: a partition could not be read when the watch began.

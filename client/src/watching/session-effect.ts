@@ -12,7 +12,10 @@ export type SessionEffect =
       readonly kind: "ended" | "unaffected";
     }
   | {
-      /** The event does not say. Validate the token again, or treat the session as ended. */
+      /**
+       * The event may or may not end the session. Validate the token again, or treat the session
+       * as ended.
+       */
       readonly kind: "unknown";
       /** Pass this to `validate`, because the client's cache may not have the event yet. */
       readonly minRevision: Revision;
