@@ -15,8 +15,8 @@ export function refuseDeniedNames(
     if (found !== undefined) {
       throw invalidField(
         field,
-        "free of names that suggest a secret (denied_attributes)",
-        `one name ends in ${JSON.stringify(found)}; do not store secrets in a session`,
+        "limited to names that denied_attributes allows",
+        `one name ends in ${JSON.stringify(found)}, which suggests a secret; do not store secrets in a session`,
       );
     }
   }

@@ -59,8 +59,8 @@ export function changePrivateAttributes(
   if (policy.maxPrivateAttributeBytes === 0 && change.set.size > 0) {
     throw invalidField(
       change.field,
-      "empty while private attributes are disabled",
-      `it is not; once every authority instance supports them, set ${settingOf(change, bytesKey)}` +
+      "empty unless private attributes are enabled",
+      `they are disabled; once every authority instance supports them, set ${settingOf(change, bytesKey)}` +
         " in the authority's configuration, for example to 8192",
     );
   }
