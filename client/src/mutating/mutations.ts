@@ -73,7 +73,16 @@ export class Mutations {
     const { transport } = this.#calls;
     if (transport.importSession === undefined) throw unsupported("importSession");
     const call = { ...this.#createCall(options), foreignId };
-    return await transport.importSession(call, this.#calls.callOptions(options));
+    const callOptions = this.#calls.callOptions(options);
+    const { outcome, sessionId } = await transport.importSession(call, callOptions);
+    if (outcome !== "imported") return outcome;
+    const ignored = await this.#findIgnoredInImport(call, sessionId, callOptions);
+    if (ignored === undefined) return outcome;
+    const effect = await this.revokeImported(id, {}).then(
+      () => "the imported session was revoked",
+      () => "the session was imported without it, and could not be revoked",
+    );
+    throw ignoredOption(ignored, effect);
   }
 
   async get(id: string, given: GetOptions): Promise<Session> {
@@ -239,6 +248,28 @@ export class Mutations {
     const reply = await this.#calls.transport.revokeImported(...this.#foreignCall(id, given));
     if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
     return { found: reply?.found ?? false };
+  }
+
+  /** Reads an imported session back, because the import's response does not show its data. */
+  async #findIgnoredInImport(
+    { provider, privateAttributes }: CreateCall,
+    sessionId: string,
+    { signal }: CallOptions,
+  ): Promise<string | undefined> {
+    const options = signal === undefined ? {} : { signal };
+    if (provider !== undefined && (await this.get(sessionId, options)).provider === undefined) {
+      return "provider";
+    }
+    if ((privateAttributes?.size ?? 0) === 0) return undefined;
+    try {
+      if ((await this.getPrivate(sessionId, options)).size > 0) return undefined;
+    } catch (thrown) {
+      const reason = thrown instanceof SessionAuthorityError ? thrown.reason : undefined;
+      // Only an authority that supports private attributes asks for the `private-reader` role.
+      if (reason === "caller-not-allowed") return undefined;
+      if (reason !== "not-implemented") throw thrown;
+    }
+    return "privateAttributes";
   }
 
   /** Ends a new session that lacks some of its data, so that no user is logged in without it. */

@@ -10,6 +10,7 @@ import type {
   CreateCall,
   CreateReply,
   LifetimeCall,
+  ImportReply,
   ListReply,
   RecoverCall,
   RecoverReply,
@@ -179,12 +180,12 @@ export function toImportRequest(call: CreateCall, foreignId: string): wire.Impor
 }
 
 /** Decodes the ImportSessions response for one session. Throws that session's error. */
-export function fromImportResponse({ results }: wire.ImportSessionsResponse): ImportOutcome {
+export function fromImportResponse({ results }: wire.ImportSessionsResponse): ImportReply {
   const [result] = results;
   if (result?.error !== undefined) throw fromItemStatus("ImportSessions", result.error);
   const outcome = result && IMPORT_OUTCOMES.get(result.outcome);
   if (outcome === undefined) throw unusableReply("the outcome of the import is missing");
-  return outcome;
+  return { outcome, sessionId: result?.sessionId ?? "" };
 }
 
 function toSessionData(
