@@ -26,6 +26,10 @@ declare global {
 const OTHER_CONTEXTS = [
   [/client\/fastify/, 'declare const app: import("fastify").FastifyInstance;'],
   [/auth\.wrap/, 'declare const auth: import("@coatcheck/client/fetch").FetchSessions;'],
+  [
+    /NestFactory/,
+    "declare const AppModule: new () => object, RefusalFilter: new () => { catch(): void };",
+  ],
 ] as const;
 
 function blocksIn(language: string): Snippet[] {
