@@ -18,6 +18,7 @@ export type {
   CreateOptions,
   DeviceOptions,
   GetOptions,
+  ImportOptions,
   LifetimeOptions,
   ListOptions,
   RecoverOptions,

@@ -8,6 +8,7 @@ import type { Follow } from "./following/followers.js";
 import type {
   CreateOptions,
   GetOptions,
+  ImportOptions,
   ListOptions,
   RecoverOptions,
   RequestOptions,
@@ -130,7 +131,7 @@ export interface SessionClient extends AsyncDisposable {
    * Imports one session from another store, where it had the id `foreignId`. The call is
    * idempotent, and `exchange` then returns the session's token. Requires the `issuer` role.
    */
-  importSession(foreignId: string, options?: WithMaps<CreateOptions>): Promise<ImportOutcome>;
+  importSession(foreignId: string, options?: WithMaps<ImportOptions>): Promise<ImportOutcome>;
   /**
    * Returns the first Coatcheck token of an imported session. `foreignId` is the id that the
    * session had in the store it was imported from. If the id cannot be exchanged, the promise
@@ -338,7 +339,7 @@ class AuthorityClient implements SessionClient {
 
   async importSession(
     foreignId: string,
-    options: WithMaps<CreateOptions> = {},
+    options: WithMaps<ImportOptions> = {},
   ): Promise<ImportOutcome> {
     return await this.#open(async () => await this.#mutations.importSession(foreignId, options));
   }

@@ -4,7 +4,6 @@ import type { ProviderLogin, Rotation, SessionClient } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { createAuthority } from "../../fixtures/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { createService, say } from "../../fixtures/services.js";
 import { FakeTransport } from "../unit/client/support/fake-transport.js";
 import { onNode } from "../web/frameworks/http.js";
@@ -159,7 +158,7 @@ describe("importSession", () => {
 
   it("imports a session once, with its data, for exchange to return", async () => {
     const { sessions } = await start();
-    const options = { subject: "ada", attributes: CART, privateAttributes: SECRETS, provider };
+    const options = { subject: "ada", attributes: CART };
 
     expect(await sessions.importSession(first, options)).toBe("imported");
     expect(await sessions.importSession(first, options)).toBe("present");
@@ -167,29 +166,23 @@ describe("importSession", () => {
 
     if (exchange.kind !== "exchanged") expect.fail(exchange.outcome);
     const { session, token } = exchange;
-    expect(session).toMatchObject({ subject: "ada", provider });
+    expect(session.subject).toBe("ada");
     expect(new Map(session.attributes)).toEqual(CART);
-    expect(new Map(await sessions.getPrivate(session.sessionId))).toEqual(SECRETS);
     expect(await say(sessions, token.reveal())).toBe("valid");
     await sessions.revoke({ token });
     expect(await sessions.importSession(first, options)).toBe("ended");
   });
 
-  it("imports private attributes for a caller that may not read them", async () => {
-    const key = newServiceKey();
-    const file = new ConfigurationOnDisk({
-      policies: { default: { max_private_attribute_bytes: 100 } },
-      ...callersSection([{ name: "login", roles: ["issuer"], tenants: "*", key }]),
-    });
-    const authority = await createAuthority({ configurationPath: file.path });
-    onTestFinished(async () => {
-      await authority.close();
-      file.remove();
-    });
-    const sessions = connect(authority.address, undefined, key);
+  it.for(Object.entries({ provider, privateAttributes: SECRETS }))(
+    "refuses %s, which an older authority would ignore unnoticed",
+    async ([option, value]) => {
+      const { sessions } = await start();
 
-    expect(await sessions.importSession(first, { privateAttributes: SECRETS })).toBe("imported");
-  });
+      await expect(sessions.importSession(first, { [option]: value })).rejects.toThrow(
+        `Unknown option "${option}"`,
+      );
+    },
+  );
 
   it("imports neither an expired session nor one above the subject's limit", async () => {
     const { sessions } = await start();

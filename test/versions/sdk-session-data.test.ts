@@ -101,15 +101,3 @@ it.for([
 
   await expect(sessions.update(session.sessionId, change)).rejects.toMatchObject(NOT_IMPLEMENTED);
 });
-
-it.for(Object.entries({ provider, privateAttributes }))(
-  "leaves no imported session whose %s the release ignored",
-  async ([option, value]) => {
-    const subject = `import-${option}`;
-
-    const imported = sessions.importSession(subject.padEnd(32, "x"), { subject, [option]: value });
-
-    await expect(imported).rejects.toMatchObject(NOT_IMPLEMENTED);
-    expect((await sessions.list(subject)).sessions).toEqual([]);
-  },
-);

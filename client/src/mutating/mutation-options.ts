@@ -92,6 +92,12 @@ export interface SessionData {
   readonly provider?: ProviderLogin;
 }
 
+/**
+ * The options of `importSession`. They exclude the data that an older authority would ignore,
+ * because the response to an import would not reveal that.
+ */
+export type ImportOptions = Omit<CreateOptions, "privateAttributes" | "provider">;
+
 /** The properties of a new session, apart from its subject. */
 export interface CreateDetails
   extends RequestOptions, AuthenticationFacts, LifetimeOptions, SessionData {

@@ -112,20 +112,23 @@ const REVOCATION: Shape<RevocationOptions> = {
   propagation: oneOf(PROPAGATIONS),
 };
 
+/** The validators for the options of `importSession`. */
+export const IMPORT: Shape<OwnerCondition & Omit<CreateDetails, "privateAttributes" | "provider">> =
+  {
+    ...REQUEST,
+    ...AUTHENTICATION,
+    ...LIFETIME,
+    ...OWNER,
+    policy: text,
+    clientId: text,
+    device: nested(DEVICE),
+    origin: text,
+    attributes: textsByName,
+    actor: text,
+  };
+
 /** The validators for the options of `create`. */
-export const CREATE: Shape<OwnerCondition & CreateDetails> = {
-  ...REQUEST,
-  ...AUTHENTICATION,
-  ...LIFETIME,
-  ...OWNER,
-  policy: text,
-  clientId: text,
-  device: nested(DEVICE),
-  origin: text,
-  ...SESSION_DATA,
-  attributes: textsByName,
-  actor: text,
-};
+export const CREATE: Shape<OwnerCondition & CreateDetails> = { ...SESSION_DATA, ...IMPORT };
 
 /** The validators for the options of `get`, `getPrivate` and `history`. */
 export const GET: Shape<GetOptions> = {

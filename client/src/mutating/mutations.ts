@@ -17,6 +17,7 @@ import { afterCreate, afterRecover, afterRevokeImported, afterRotate } from "./c
 import type {
   CreateOptions,
   GetOptions,
+  ImportOptions,
   LifetimeOptions,
   ListOptions,
   RecoverOptions,
@@ -33,7 +34,7 @@ import type {
   SessionPage,
   UpdatedSession,
 } from "./mutation-results.js";
-import { CREATE, FOREIGN, GET, LIST, RECOVER, UPDATE } from "./mutation-shapes.js";
+import { CREATE, FOREIGN, GET, IMPORT, LIST, RECOVER, UPDATE } from "./mutation-shapes.js";
 import type { OwnCalls } from "./own-calls.js";
 import { ownerToCreate } from "./owner.js";
 import {
@@ -67,22 +68,13 @@ export class Mutations {
     return createdSession(reply);
   }
 
-  async importSession(id: string, given: WithMaps<CreateOptions>): Promise<ImportOutcome> {
+  async importSession(id: string, given: WithMaps<ImportOptions>): Promise<ImportOutcome> {
     const foreignId = readForeignId(id);
-    const options = readOptions(given, CREATE);
+    const options = readOptions(given, IMPORT);
     const { transport } = this.#calls;
     if (transport.importSession === undefined) throw unsupported("importSession");
     const call = { ...this.#createCall(options), foreignId };
-    const callOptions = this.#calls.callOptions(options);
-    const { outcome, sessionId } = await transport.importSession(call, callOptions);
-    if (outcome !== "imported") return outcome;
-    const ignored = await this.#findIgnoredInImport(call, sessionId, callOptions);
-    if (ignored === undefined) return outcome;
-    const effect = await this.revokeImported(id, {}).then(
-      () => "the imported session was revoked",
-      () => "the session was imported without it, and could not be revoked",
-    );
-    throw ignoredOption(ignored, effect);
+    return await transport.importSession(call, this.#calls.callOptions(options));
   }
 
   async get(id: string, given: GetOptions): Promise<Session> {
@@ -248,28 +240,6 @@ export class Mutations {
     const reply = await this.#calls.transport.revokeImported(...this.#foreignCall(id, given));
     if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
     return { found: reply?.found ?? false };
-  }
-
-  /** Reads an imported session back, because the import's response does not show its data. */
-  async #findIgnoredInImport(
-    { provider, privateAttributes }: CreateCall,
-    sessionId: string,
-    { signal }: CallOptions,
-  ): Promise<string | undefined> {
-    const options = signal === undefined ? {} : { signal };
-    if (provider !== undefined && (await this.get(sessionId, options)).provider === undefined) {
-      return "provider";
-    }
-    if ((privateAttributes?.size ?? 0) === 0) return undefined;
-    try {
-      if ((await this.getPrivate(sessionId, options)).size > 0) return undefined;
-    } catch (thrown) {
-      const reason = thrown instanceof SessionAuthorityError ? thrown.reason : undefined;
-      // Only an authority that supports private attributes asks for the `private-reader` role.
-      if (reason === "caller-not-allowed") return undefined;
-      if (reason !== "not-implemented") throw thrown;
-    }
-    return "privateAttributes";
   }
 
   /** Ends a new session that lacks some of its data, so that no user is logged in without it. */

@@ -10,7 +10,6 @@ import type {
   CreateCall,
   CreateReply,
   LifetimeCall,
-  ImportReply,
   ListReply,
   RecoverCall,
   RecoverReply,
@@ -180,12 +179,12 @@ export function toImportRequest(call: CreateCall, foreignId: string): wire.Impor
 }
 
 /** Decodes the ImportSessions response for one session. Throws that session's error. */
-export function fromImportResponse({ results }: wire.ImportSessionsResponse): ImportReply {
+export function fromImportResponse({ results }: wire.ImportSessionsResponse): ImportOutcome {
   const [result] = results;
   if (result?.error !== undefined) throw fromItemStatus("ImportSessions", result.error);
   const outcome = result && IMPORT_OUTCOMES.get(result.outcome);
   if (outcome === undefined) throw unusableReply("the outcome of the import is missing");
-  return { outcome, sessionId: result?.sessionId ?? "" };
+  return outcome;
 }
 
 function toSessionData(

@@ -98,14 +98,6 @@ export interface CreateCall extends LifetimeCall, SessionDataCall {
   readonly retrySecret: Buffer;
 }
 
-/** The result of importing one session. */
-export interface ImportReply {
-  /** What happened to the session. */
-  readonly outcome: ImportOutcome;
-  /** The session's id, if the outcome is `imported` or `present`. */
-  readonly sessionId: string;
-}
-
 /** The reply to a creation. */
 export interface CreateReply extends PrivateReply {
   readonly session: Session;
@@ -390,7 +382,7 @@ export interface Transport {
   importSession?(
     call: CreateCall & Pick<ForeignCall, "foreignId">,
     options: CallOptions,
-  ): Promise<ImportReply>;
+  ): Promise<ImportOutcome>;
   /** Issues the first token of an imported session. Resolves with `undefined` for an unknown id. */
   exchange(call: ForeignCall, options: CallOptions): Promise<ForeignReply<RotateReply>>;
   /** Revokes an imported session by its old id. Resolves with `undefined` for an unknown id. */

@@ -6,6 +6,7 @@ import {
   CREATE,
   FOREIGN,
   GET,
+  IMPORT,
   LIST,
   RECOVER,
   REVOKE,
@@ -182,7 +183,7 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
   },
   importSession: {
     foreignId: (client, value) => client.importSession(like(value)),
-    ...places(CREATE, (client, options) => client.importSession("old", like(options))),
+    ...places(IMPORT, (client, options) => client.importSession("old", like(options))),
   },
   revokeProviderSessions: {
     ...places(REVOKE_PROVIDER, (client, options) =>
