@@ -81,6 +81,19 @@ describe("coatcheck watch", () => {
     expect(run.stderr).toMatch(/^UNAUTHENTICATED CALLER_UNKNOWN: /);
   });
 
+  it("works with a placeholder key if the authority lists no callers", async () => {
+    const watching = startChild("server/src/cli/coatcheck.ts", {
+      args: ["--target", authority.address, "watch"],
+      env: { COATCHECK_SERVICE_KEY: "placeholder" },
+    });
+
+    await watching.waitForLine(/watching/);
+    await watching.kill();
+
+    expect(watching.stderr).toMatch(/Continuing without the service key/);
+    expect(watching.stderr).not.toContain("placeholder");
+  });
+
   it("is listed among the watchers while it runs", async () => {
     const watching = start("watch");
     await watching.waitForLine(/watching/);

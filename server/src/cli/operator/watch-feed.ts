@@ -48,7 +48,7 @@ export async function printEvents(
 ): Promise<void> {
   let sessions: SessionClient | undefined;
   try {
-    sessions = createSessionClient(client);
+    sessions = createClient(client);
     await new Feed(client.target, options).run(sessions);
   } catch (error) {
     if (error instanceof SessionAuthorityError) throw describe(error, client.target);
@@ -56,6 +56,20 @@ export async function printEvents(
     throw new CommandError(EXIT.usage, usageOf(error, options));
   } finally {
     await sessions?.close();
+  }
+}
+
+/**
+ * The SDK refuses a key of the wrong form. Such a key identifies no caller, but is harmless if the
+ * authority lists none, so the command goes on without it.
+ */
+function createClient({ serviceKey, ...options }: SessionClientOptions): SessionClient {
+  try {
+    return createSessionClient({ ...options, ...(serviceKey !== undefined && { serviceKey }) });
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError) || error.option !== "serviceKey") throw error;
+    process.stderr.write(`${error.message}. Continuing without the service key.\n`);
+    return createSessionClient(options);
   }
 }
 
@@ -165,5 +179,5 @@ function usageOf(error: InvalidArgumentError, { checkpointPath = "" }: FeedOptio
       "Delete it to start from now; the events in between are then not printed."
     );
   }
-  return error.message.replace("tenantIds", "--tenant").replace("serviceKey", "service key");
+  return error.message.replace("tenantIds", "--tenant");
 }
