@@ -1,10 +1,14 @@
 import { Readable } from "node:stream";
 
+import { session } from "@coatcheck/client/express-session";
 import compression from "compression";
 import type { RequestHandler } from "express";
 import { describe, expect, it } from "vitest";
 
+import { connect } from "../web/site.js";
+import { startApplication } from "./application.js";
 import { openShop } from "./shop.js";
+import { Visitor } from "./visitor.js";
 
 const TEXT = "coat ".repeat(40_000);
 
@@ -136,3 +140,22 @@ it("lets server-sent events through compression although it sets a cookie", asyn
     "data: 1\n\n",
   );
 });
+
+it.each(["/", "/set?cart=coat"])(
+  "sends the body of %s if earlier middleware ends with a write",
+  async (path) => {
+    const { authority } = await openShop();
+    const middleware = session(connect(authority.address), { saveUninitialized: false });
+    const server = await startApplication((request, response, next) => {
+      const end = response.end.bind(response);
+      response.end = (chunk: unknown) => {
+        response.write(chunk);
+        return end();
+      };
+      response.setHeader("connection", "close");
+      middleware(request, response, next);
+    });
+
+    expect(await new Visitor([server]).read(path)).toMatch(/^(?:200 \{"errors"|302 Found)/);
+  },
+);

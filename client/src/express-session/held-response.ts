@@ -44,8 +44,9 @@ export class HeldResponse {
 
   #call(output: Output, given: unknown[]): unknown {
     const heldResult = output === "write" ? false : this.#response;
-    // Like express-session, ignore output after the end. Node would emit an error that nobody handles.
-    const isLate = this.#phase === "ended" && output !== "writeHead";
+    // Like express-session, ignore a second end, for which Node would emit an unhandled error. Other
+    // calls must pass after the release, because the original `end` may make them.
+    const isLate = this.#phase === "ended" && (output === "end" || this.#isHeld());
     if (this.#phase === "failed" || isLate) return heldResult;
     if (this.#queue !== undefined) {
       // Middleware such as `compression` calls `writeHead` for as long as no header has been sent.
