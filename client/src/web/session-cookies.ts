@@ -53,7 +53,7 @@ export interface CookieOptions {
 }
 
 /** The validator for a cookie's `Domain` attribute. Browsers ignore a leading dot. */
-export const cookieDomain: Kind<string> = matching(
+const cookieDomain: Kind<string> = matching(
   /^(?=.{1,253}$)\.?(?!-)[\da-z-]{1,63}(?<!-)(?:\.(?!-)[\da-z-]{1,63}(?<!-))*$/,
   "a lower-case domain name without a scheme or port, such as example.com",
 );
