@@ -5,6 +5,16 @@ export class ExpiringMap<Value> {
   readonly #entries = new Map<string, { readonly value: Value; readonly untilMs: number }>();
   readonly #queue = new ReapQueue();
 
+  /** The number of entries, including expired ones that have not been dropped yet. */
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** Returns when a key expires, or undefined if it is missing. */
+  expiryOf(key: string): number | undefined {
+    return this.#entries.get(key)?.untilMs;
+  }
+
   /** Returns a key's value, or undefined if it is missing or has expired. */
   read(key: string, nowMs: number): Value | undefined {
     const entry = this.#entries.get(key);
@@ -13,7 +23,7 @@ export class ExpiringMap<Value> {
 
   /** Sets a key's value, and retains it at least until `atLeastMs`. */
   write(key: string, value: Value, atLeastMs: number): void {
-    const untilMs = Math.max(atLeastMs, this.#entries.get(key)?.untilMs ?? 0);
+    const untilMs = Math.max(atLeastMs, this.expiryOf(key) ?? 0);
     this.#entries.set(key, { value, untilMs });
     this.#queue.set(key, untilMs);
   }

@@ -1,5 +1,5 @@
 import { StoreFullError } from "../../store-error.js";
-import { ReapQueue } from "./reap-queue.js";
+import { ExpiringMap } from "./expiring-map.js";
 
 /**
  * The maximum number of mappings per partition. Across all partitions, it allows two for each of a
@@ -12,15 +12,13 @@ const MAPPINGS_MAX = 150_000;
  * expires.
  */
 export class ImportMappings {
-  readonly #entries = new Map<string, { readonly sessionId: string; readonly untilMs: number }>();
-  readonly #queue = new ReapQueue();
+  readonly #entries = new ExpiringMap<string>();
 
   /**
    * Returns the session id in an import mapping, or undefined if the mapping is missing or expired.
    */
   read(ticket: string, nowMs: number): string | undefined {
-    const entry = this.#entries.get(ticket);
-    return entry !== undefined && nowMs < entry.untilMs ? entry.sessionId : undefined;
+    return this.#entries.read(ticket, nowMs);
   }
 
   /**
@@ -28,25 +26,19 @@ export class ImportMappings {
    * `StoreFullError` at the limit.
    */
   write(ticket: string, sessionId: string, untilMs: number): void {
-    const entry = this.#entries.get(ticket);
-    if (entry === undefined && this.#entries.size >= MAPPINGS_MAX) {
+    const expiryMs = this.#entries.expiryOf(ticket);
+    if (expiryMs === undefined && this.#entries.size >= MAPPINGS_MAX) {
       throw new StoreFullError(
         "Cannot store an import mapping: the memory store has reached its limit of " +
           `${MAPPINGS_MAX} mappings in this partition. Use Redis for an import of this size`,
       );
     }
-    if (entry !== undefined && entry.untilMs >= untilMs) return;
-    this.#entries.set(ticket, { sessionId, untilMs });
-    this.#queue.set(ticket, untilMs);
+    if (expiryMs !== undefined && expiryMs >= untilMs) return;
+    this.#entries.write(ticket, sessionId, untilMs);
   }
 
   /** Drops at most `limit` expired mappings. */
   forgetExpired(nowMs: number, limit: number): void {
-    for (let dropped = 0; dropped < limit; dropped += 1) {
-      const ticket = this.#queue.firstDue(nowMs);
-      if (ticket === undefined) return;
-      this.#queue.delete(ticket);
-      this.#entries.delete(ticket);
-    }
+    this.#entries.forgetExpired(nowMs, limit);
   }
 }
