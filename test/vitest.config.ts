@@ -27,8 +27,8 @@ const SLOW = [
 /** Suites that wait for Redis failovers and frozen processes, which is too slow for CI. */
 const TOPOLOGIES = ["redis/topologies/"];
 
-/** Suites that need more than Node and Redis: Chromium, Python, Go, grpcurl, proxies, git history. */
-const EXTERNAL = ["examples/", "foreign/", "proxies/", "versions/"];
+/** Suites that need more than Node and Redis: Chromium, Python, Go, proxies, Helm, git history. */
+const EXTERNAL = ["deploy/", "examples/", "foreign/", "proxies/", "versions/"];
 
 /** The files of `npm run test:<mode>`. */
 const MODES: Readonly<Record<string, readonly string[]>> = {
@@ -37,6 +37,7 @@ const MODES: Readonly<Record<string, readonly string[]>> = {
   example: ["examples/"],
   foreign: ["foreign/"],
   proxies: ["proxies/"],
+  deploy: ["deploy/"],
   versions: ["versions/"],
   topologies: TOPOLOGIES,
   stores: ["contract/sequences"],
