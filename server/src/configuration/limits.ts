@@ -252,10 +252,18 @@ const definitions = {
   },
   auditRetentionMs: {
     default: 30 * DAY_MS,
-    min: DAY_MS / 24,
+    min: 1000,
     max: 400 * DAY_MS,
     unit: "The age of an audit entry",
-    meaning: "The entry is deleted",
+    meaning: "The entry is deleted, even if it has not been exported",
+  },
+  logRetentionMs: {
+    default: 30 * DAY_MS,
+    min: 1000,
+    max: 400 * DAY_MS,
+    unit: "The age of an event in the revocation log",
+    meaning:
+      "The event is deleted, as for `log_events`. Its sessions stay revoked. Use at least five minutes in production; see [log retention](../operations/capacity.md#revocation-log-retention)",
   },
   archiveWaitingMax: {
     default: 20_000,
@@ -396,6 +404,7 @@ function mapLimits<Value>(
     logEvents: at("logEvents"),
     auditEvents: at("auditEvents"),
     auditRetentionMs: at("auditRetentionMs"),
+    logRetentionMs: at("logRetentionMs"),
     archiveWaitingMax: at("archiveWaitingMax"),
     journalBytesMax: at("journalBytesMax"),
     tracedCallsMax: at("tracedCallsMax"),

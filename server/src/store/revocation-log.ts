@@ -18,6 +18,9 @@ export type ResumeVerdict = "continue" | "too-old" | "history-forked" | "behind"
 /** The maximum number of events that one pull returns, regardless of the requested limit. */
 export const PULL_MAX = 1_000;
 
+/** The default time that the log keeps an event, in ms. */
+export const LOG_RETENTION_MS = 30 * 24 * 3_600_000;
+
 /** The result of a pull, which is one read of a partition's revocation log. */
 export interface PullResult {
   /** The newest revision of the log, read atomically with the events. */

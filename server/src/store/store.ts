@@ -75,6 +75,8 @@ export interface StoreOptions {
   readonly maxStalenessMs: number;
   /** The number of events that each partition's revocation log retains. */
   readonly logRetention: number;
+  /** The time that revocation events are kept, in ms. @default LOG_RETENTION_MS */
+  readonly logRetentionMs?: number;
   /** Called with the result and latency of each Redis command. The memory store does not use it. */
   readonly meter?: MeterCommand;
   /**
