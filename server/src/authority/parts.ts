@@ -107,6 +107,7 @@ export function buildParts(options: AuthorityOptions): AuthorityParts {
   const store = (options.createStore ?? memoryStoreWithin(limits))({
     maxStalenessMs,
     logRetention: limits.logEvents,
+    logRetentionMs: limits.logRetentionMs,
     auditLength: options.noAudit === true ? 0 : limits.auditEvents,
     auditRetentionMs: limits.auditRetentionMs,
     journalBytesMax: limits.journalBytesMax,
