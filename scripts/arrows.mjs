@@ -95,7 +95,9 @@ export const ARROWS = {
         "codec",
         "rpc/wire",
         "rpc/rules",
+        "rpc/admission",
         "rpc/calls",
+        "rpc/provider",
       ],
     ],
     authority: [

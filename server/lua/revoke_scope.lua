@@ -7,7 +7,8 @@
 --          client, all); tenant, client, subject (digests), tenant_id, client_id,
 --          subject_id (as the event names them); except (a session id), before (an
 --          instant), both optional; if_any (true: only where the subject has sessions);
---          count (of a tenant or client, optional: what the reply tells); reason, entity, user
+--          count (of a tenant or client, optional: what the reply tells); reason, entity, user;
+--          erasure (true: the sessions are about to be erased)
 --
 -- Returns {status, …}
 --   "REVOKED"     revision, the number of ids in the subject's index or of the tenant's
@@ -49,6 +50,9 @@ local CLIENT_CUTOFFS_MAX = 1000
 
 require_head({})
 require_same_run()
+if command.erasure then
+  skip_archive()
+end
 local known = recall('scope')
 if known and known.reused then
   return { 'REUSED' }

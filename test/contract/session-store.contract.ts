@@ -8,6 +8,7 @@ import { describeAudit } from "./cases/audit.js";
 import { describeClock } from "./cases/clock.js";
 import { describeCreate } from "./cases/create-session.js";
 import { describeDeviceLimit } from "./cases/device-limit.js";
+import { describeErasure } from "./cases/erase-session.js";
 import { describeArchive } from "./cases/export-archive.js";
 import { describeFind } from "./cases/find-sessions.js";
 import { describeFollow } from "./cases/follow-session.js";
@@ -68,6 +69,7 @@ export function describeSessionStore(
     describeRecover(test);
     describeTickets(test);
     describeProviderIndex(test);
+    describeErasure(test);
     describeRevoke(test);
     describeRevokeScope(test);
     describeRevokeDevice(test);

@@ -29,6 +29,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { exchange, importOne, logOut } from "../../fixtures/migration.js";
 import { failure, invoke, SessionApi } from "../../fixtures/session-api.js";
 import { storeUnderTest } from "../../fixtures/wrapped-store.js";
+import { erase } from "./privacy-calls.js";
 import { claims, revokeProvider } from "./provider-calls.js";
 
 const METHODS = {
@@ -108,6 +109,10 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   listWatchers: "reads",
   findSessions: "reads",
   reencryptSessions: "encodes",
+  exportSubject: "reads",
+  eraseSubject: async (api, tenantId) => {
+    await erase(api, { tenantId, subject: "alice" });
+  },
   batchRevokeSessions: async (api, tenantId) => {
     const { session } = await api.create({ tenantId });
     await api.batchRevoke({ sessionIds: [session?.sessionId ?? ""] });

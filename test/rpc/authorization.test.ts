@@ -10,6 +10,7 @@ import {
   BatchRevokeSessionsRequest,
   BatchValidateSessionsResponse,
   CreateSessionRequest,
+  EraseSubjectRequest,
   FindSessionsRequest,
   GetSessionRequest,
   GetStatsRequest,
@@ -59,7 +60,7 @@ import { eventually } from "../../fixtures/eventually.js";
 import { readFailure } from "../../fixtures/session-api.js";
 import { claims } from "./provider-calls.js";
 
-// S-27 and S-28: every method × (six roles and no caller) × (own tenant, foreign tenant), each
+// S-27 and S-28: every method × (seven roles and no caller) × (own tenant, foreign tenant), each
 // cell as a call on a real connection, all of them expected from the one table.
 
 const METHODS = {
@@ -155,7 +156,7 @@ describe("the table of methods and roles", () => {
   });
 
   it("has no cell that is not tested", () => {
-    expect(CELLS).toHaveLength(NAMES.length * 7 * 2);
+    expect(CELLS).toHaveLength(NAMES.length * 8 * 2);
     expect(CELLS.length).toBeGreaterThanOrEqual(200);
   });
 });
@@ -438,6 +439,8 @@ function expectNothing(method: MethodName, { code, reason, bytes }: Answer): voi
     case "findSessions":
     case "batchRevokeSessions":
     case "reencryptSessions":
+    case "exportSubject":
+    case "eraseSubject":
     case "revokeAllSessions":
     case "setIncidentMode":
       expect({ code, reason }).toEqual(NOT_ALLOWED);
@@ -504,6 +507,8 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
       tenantId: tenant,
       sessionIds: [sessionId],
     }),
+    exportSubject: { tenantId: tenant, subject, pageToken: "" },
+    eraseSubject: EraseSubjectRequest.create({ tenantId: tenant, subject }),
     reencryptSessions: { keyId: "", pageToken: "" },
     revokeAllSessions: RevokeAllSessionsRequest.create({ ...revocation, confirm: CONFIRM }),
     setIncidentMode: SetIncidentModeRequest.create({

@@ -2098,6 +2098,88 @@ export interface SetIncidentModeResponse {
 }
 export const SetIncidentModeResponse = coatcheck_v1_admin_service.SetIncidentModeResponse as MessageFns<SetIncidentModeResponse>;
 
+/** Selects a page of the data that is stored about one subject. */
+export interface ExportSubjectRequest {
+  /** Required. The subject's tenant. */
+  tenantId: string;
+  /** Required. The subject to export. */
+  subject: string;
+  /** The previous page's `next_page_token`. */
+  pageToken: string;
+}
+export const ExportSubjectRequest = coatcheck_v1_admin_service.ExportSubjectRequest as MessageFns<ExportSubjectRequest>;
+
+/** A page of a subject's data. Pages of sessions come first, then pages of audit events. */
+export interface ExportSubjectResponse {
+  /**
+   * Active and ended sessions, and the anonymous sessions that their logins replaced. They are
+   * unordered, and a session may appear twice.
+   */
+  sessions: ExportedSession[];
+  /** The audit events that name the subject, newest first. */
+  auditEvents: AuditEvent[];
+  /** The next page's token, empty only on the last page. Any page may be empty. */
+  nextPageToken: string;
+}
+export const ExportSubjectResponse = coatcheck_v1_admin_service.ExportSubjectResponse as MessageFns<ExportSubjectResponse>;
+
+/** The stored data of one session. */
+export interface ExportedSession {
+  /** The session. */
+  session: Session | undefined;
+  /** Earlier attribute versions. */
+  history: AttributeHistory | undefined;
+  /** The number of times that activity was recorded. */
+  recordedUses: bigint;
+  /**
+   * The names of the private attributes. Their values are often credentials, so only GetSession
+   * returns them.
+   */
+  privateAttributeNames: string[];
+  /** True if some attributes are missing because this authority instance cannot decrypt them. */
+  unreadable: boolean;
+}
+export const ExportedSession = coatcheck_v1_admin_service.ExportedSession as MessageFns<ExportedSession>;
+
+/** The subject to erase. */
+export interface EraseSubjectRequest {
+  /** Required. The subject's tenant. */
+  tenantId: string;
+  /** Required. The subject to erase. */
+  subject: string;
+  /** A note for the audit trail, at most 512 bytes. */
+  reasonAdmin: string;
+  /**
+   * How far the revocation should spread before the call returns. REPLICATED covers the deletions
+   * too.
+   */
+  propagation: coatcheck_v1_session_service.Propagation;
+  /** Idempotency key. A retry deletes the records that are left, and does not revoke again. */
+  requestId: string;
+}
+export const EraseSubjectRequest = coatcheck_v1_admin_service.EraseSubjectRequest as MessageFns<EraseSubjectRequest>;
+
+/** The result of erasing a subject. */
+export interface EraseSubjectResponse {
+  /** How many session records this call deleted. */
+  sessionsErased: bigint;
+  /** How many sessions were left because the subject logged in again after the revocation. */
+  newerSessions: bigint;
+  /**
+   * When the last audit entry and revocation event that name the subject will have left the store,
+   * by the store's clock. It holds if nothing names the subject again and the limits
+   * `audit_retention` and `log_retention` are not raised.
+   */
+  completeAt: Timestamp | undefined;
+  /** The revision of the REVOKED event. */
+  revision: Revision | undefined;
+  /** How far the revocation was confirmed to have spread. */
+  achieved: coatcheck_v1_session_service.Propagation;
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
+  effectiveWithin: Duration | undefined;
+}
+export const EraseSubjectResponse = coatcheck_v1_admin_service.EraseSubjectResponse as MessageFns<EraseSubjectResponse>;
+
 export type AdminServiceService = {
   readonly getStats: ServiceMethod<"/coatcheck.v1.AdminService/GetStats", GetStatsRequest, GetStatsResponse, false>;
   readonly listAuditEvents: ServiceMethod<"/coatcheck.v1.AdminService/ListAuditEvents", ListAuditEventsRequest, ListAuditEventsResponse, false>;
@@ -2108,6 +2190,8 @@ export type AdminServiceService = {
   readonly revokeAllSessions: ServiceMethod<"/coatcheck.v1.AdminService/RevokeAllSessions", RevokeAllSessionsRequest, RevokeAllSessionsResponse, false>;
   readonly setIncidentMode: ServiceMethod<"/coatcheck.v1.AdminService/SetIncidentMode", SetIncidentModeRequest, SetIncidentModeResponse, false>;
   readonly reapSessions: ServiceMethod<"/coatcheck.v1.AdminService/ReapSessions", ReapSessionsRequest, ReapSessionsResponse, false>;
+  readonly exportSubject: ServiceMethod<"/coatcheck.v1.AdminService/ExportSubject", ExportSubjectRequest, ExportSubjectResponse, false>;
+  readonly eraseSubject: ServiceMethod<"/coatcheck.v1.AdminService/EraseSubject", EraseSubjectRequest, EraseSubjectResponse, false>;
 };
 export const AdminServiceService = coatcheck_v1_admin_service.AdminServiceService as AdminServiceService;
 
@@ -2116,6 +2200,8 @@ export interface AdminServiceServer extends grpc.UntypedServiceImplementation, A
   batchRevokeSessions: grpc.handleUnaryCall<BatchRevokeSessionsRequest, BatchRevokeSessionsResponse>;
   reencryptSessions: grpc.handleUnaryCall<ReencryptSessionsRequest, ReencryptSessionsResponse>;
   reapSessions: grpc.handleUnaryCall<ReapSessionsRequest, ReapSessionsResponse>;
+  exportSubject: grpc.handleUnaryCall<ExportSubjectRequest, ExportSubjectResponse>;
+  eraseSubject: grpc.handleUnaryCall<EraseSubjectRequest, EraseSubjectResponse>;
 }> {
   getStats: grpc.handleUnaryCall<GetStatsRequest, GetStatsResponse>;
   listAuditEvents: grpc.handleUnaryCall<ListAuditEventsRequest, ListAuditEventsResponse>;
@@ -2175,6 +2261,17 @@ export interface AdminServiceClient extends grpc.Client {
   reapSessions(request: ReapSessionsRequest, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
   reapSessions(request: ReapSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
   reapSessions(request: ReapSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
+  /** Returns the sessions and audit events that are stored about one subject, page by page. */
+  exportSubject(request: ExportSubjectRequest, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
+  exportSubject(request: ExportSubjectRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
+  exportSubject(request: ExportSubjectRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
+  /**
+   * Revokes all sessions of one subject and deletes their records. The revocation log and the audit
+   * trail name the subject until their retention ends.
+   */
+  eraseSubject(request: EraseSubjectRequest, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
+  eraseSubject(request: EraseSubjectRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
+  eraseSubject(request: EraseSubjectRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
 }
 export const AdminServiceClient = coatcheck_v1_admin_service.AdminServiceClient as ClientClass<AdminServiceClient, AdminServiceService>;
 

@@ -22,6 +22,11 @@ local function has_archive()
   return archive_terms[1]
 end
 
+-- Keeps the sessions that this script ends out of the archive, because they are being erased.
+local function skip_archive()
+  archive_terms = {}
+end
+
 local function keep_waiting(until_ms)
   redis.call('PEXPIREAT', archive_key .. ':q', until_ms)
   redis.call('PEXPIREAT', archive_key .. ':r', until_ms)

@@ -47,7 +47,7 @@ export function createGrpcServer(parts: AuthorityParts, options: AuthorityOption
 
 /** Registers SessionService, RevocationService and AdminService. */
 function addContract(server: Server, parts: AuthorityParts): void {
-  const { calls, store, counters, waits } = parts;
+  const { calls, store, counters, waits, limits } = parts;
   const revocations = revocationEnvironment(parts);
   const sessions = sessionEnvironment(parts);
   server.addService(readable(sessionServiceDefinition), {
@@ -74,6 +74,8 @@ function addContract(server: Server, parts: AuthorityParts): void {
         counters,
         waits,
         keyring: () => parts.settings.current.keyring,
+        rates: parts.guards.rates,
+        retentionMs: Math.max(limits.auditRetentionMs, limits.logRetentionMs),
         stats: () => readStatsNow(parts),
       },
       calls,

@@ -9,6 +9,7 @@ export const ROLES = [
   "auditor",
   "admin",
   "private-reader",
+  "privacy",
 ] as const;
 
 /** One of `ROLES`. */

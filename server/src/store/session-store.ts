@@ -1,5 +1,6 @@
 import type { ValidationOutcome } from "../session/outcome.js";
 import type { CreateCommand, CreateResult } from "./commands/create-session.js";
+import type { EraseResult } from "./commands/erase-session.js";
 import type { FindQuery, FindStep } from "./commands/find-sessions.js";
 import type { ProviderIndexCommand, ProviderIndexResult } from "./commands/index-provider.js";
 import type { ImportMappingCommand } from "./commands/keep-ticket.js";
@@ -11,6 +12,7 @@ import type { RevokeScopeCommand, RevokeScopeResult } from "./commands/revoke-sc
 import type { RevokeCommand, RevokeResult } from "./commands/revoke-session.js";
 import type { RewriteCommand, RewriteResult } from "./commands/rewrite-session.js";
 import type { RotateCommand, RotateResult } from "./commands/rotate-session.js";
+import type { SubjectScanQuery, SubjectScanStep } from "./commands/scan-subject.js";
 import type { ReadOptions, SessionRecord } from "./commands/session-record.js";
 import type { SettleResult } from "./commands/settle-sessions.js";
 import type { SessionUse } from "./commands/touch-sessions.js";
@@ -81,6 +83,13 @@ export interface SessionStore {
    * than once.
    */
   find(query: FindQuery): Promise<FindStep>;
+  /**
+   * Runs one step of a scan for a subject's live and ended sessions. Like `find`, it misses no
+   * session that exists throughout the scan, and may return one twice.
+   */
+  scanSubject(query: SubjectScanQuery): Promise<SubjectScanStep>;
+  /** Deletes the record of an ended session, and any copy that is waiting to be archived. */
+  erase(sessionId: string): Promise<EraseResult>;
   /** Replaces the data of a live session, if its version is the expected one. */
   update(command: UpdateCommand): Promise<UpdateResult>;
   /**

@@ -83,7 +83,8 @@ function columnsOf({ tenant, subject, session }: AuditOptions): readonly string[
   ];
 }
 
-function viewEvent(event: AuditEvent): Row {
+/** Returns the output fields for an audit event. */
+export function viewEvent(event: AuditEvent): Row {
   const reason =
     event.reason === RevocationReason.UNSPECIFIED ? "" : enumName(RevocationReason, event.reason);
   const answered = status[event.statusCode] ?? String(event.statusCode);

@@ -61,12 +61,17 @@ export async function confirmCount(
   { prefix = "", suffix = "" }: { readonly prefix?: string; readonly suffix?: string } = {},
 ): Promise<void> {
   const sessions = `${prefix}${count} ${count === 1n ? "session" : "sessions"}${suffix}`;
-  process.stderr.write(`This will revoke ${sessions}. Type ${count} to confirm: `);
+  await confirm(`This will revoke ${sessions}.`, String(count));
+}
+
+/** Prints a warning and asks the operator to type `word`. Ends the command on any other reply. */
+export async function confirm(warning: string, word: string): Promise<void> {
+  process.stderr.write(`${warning} Type ${word} to confirm: `);
   for await (const answer of standardInputLines()) {
-    if (answer.trim() === String(count)) return;
+    if (answer.trim() === word) return;
     throw new CommandError(
       EXIT.failed,
-      `Cancelled, because you did not type ${count}. No session was revoked.`,
+      `Cancelled, because you did not type ${word}. No session was revoked.`,
     );
   }
   throw new CommandError(

@@ -22,6 +22,7 @@ import { addProbeCommand } from "./probe.js";
 import { addRestoreCommand } from "./restore.js";
 import { addServeCommand } from "./serve.js";
 import { addSessionCommands } from "./sessions.js";
+import { addSubjectCommands } from "./subjects.js";
 import { addWatchCommand } from "./watch.js";
 
 /*
@@ -134,6 +135,7 @@ export function createProgram(): Command {
   const sessions = addSessionCommands(program, run);
   addManySessionCommands(sessions, run);
   addReencryptCommand(sessions, run);
+  addSubjectCommands(program, run);
   addImportCommand(program, run);
   addWatchCommand(program, authority, printer);
   addAdminCommands(program, run);

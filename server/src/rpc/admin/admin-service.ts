@@ -22,6 +22,8 @@ import { unary } from "../calls/unary.js";
 import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../rules/admin-rules.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { batchRevokeSessions } from "./batch-revoke-sessions.js";
+import { eraseSubject, type ErasingEnvironment } from "./erase-subject.js";
+import { exportSubject } from "./export-subject.js";
 import { findSessions } from "./find-sessions.js";
 import { listAuditEvents } from "./list-audit-events.js";
 import { listWatchers, type WatchersEnvironment } from "./list-watchers.js";
@@ -57,6 +59,8 @@ interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
   readonly keyring: () => Keyring;
   readonly counters: RevokingEnvironment["counters"];
   readonly waits: RevokingEnvironment["waits"];
+  readonly rates: ErasingEnvironment["rates"];
+  readonly retentionMs: ErasingEnvironment["retentionMs"];
   readonly stats: () => Promise<AuthorityStats>;
 }
 
@@ -65,8 +69,9 @@ export function createAdminService(
   environment: AdminEnvironment,
   calls: CallEnvironment,
 ): Required<AdminServiceServer> {
-  const { store, counters, waits } = environment;
+  const { store, counters, waits, rates, retentionMs } = environment;
   const revoking = { store: store.sessions, counters, waits };
+  const erasing = { ...revoking, rates, retentionMs, nowMs: () => store.now() };
   return {
     getStats: unary(calls, async (request, context) => {
       enforceRules(GET_STATS_RULES, request);
@@ -100,6 +105,10 @@ export function createAdminService(
     setIncidentMode: unary(calls, (request, context) =>
       setIncidentMode(environment, request, context),
     ),
+    exportSubject: unary(calls, (request, context) =>
+      exportSubject({ store, keyring: environment.keyring() }, request, context),
+    ),
+    eraseSubject: unary(calls, (request, context) => eraseSubject(erasing, request, context)),
   };
 }
 

@@ -190,6 +190,9 @@ export const RPC_METHODS: MethodTable = {
   reencryptSessions: { roles: ["admin"], tenants: "deployment", shed: "list", weight: 64 },
   revokeAllSessions: { roles: ["admin"], tenants: "deployment", shed: "revoke", weight: 16 },
   setIncidentMode: { roles: ["admin"], tenants: "deployment", shed: "revoke", weight: 16 },
+  // Both scan the subject's partition in sequential steps.
+  exportSubject: { roles: ["privacy"], tenants: "field", shed: "list", weight: 128 },
+  eraseSubject: { roles: ["privacy"], tenants: "field", shed: "list", weight: 128 },
 };
 
 const SERVICES: Services = {

@@ -32,7 +32,8 @@ import { NAME_BYTES, TENANT_BYTES } from "./session-rules.js";
  * The rules of requests that end sessions.
  */
 
-const SENTENCE_BYTES = { bytesMax: 512 };
+/** The size limit of a note or a message. */
+export const SENTENCE_BYTES = { bytesMax: 512 };
 
 /** The maximum number of sessions per BatchRevokeSessions, the same as for a validation batch. */
 const REVOKED_IDS_MAX = 256;

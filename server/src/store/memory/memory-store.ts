@@ -19,6 +19,7 @@ import type { PartitionSize, StoreCondition } from "../store-measure.js";
 import type { Store, StoreOptions } from "../store.js";
 import { appendDenied } from "./append-denied.js";
 import { type CreateProgress, createSession } from "./create-session.js";
+import { eraseSession } from "./erase-session.js";
 import { exportArchive } from "./export-archive.js";
 import { findSessions } from "./find-sessions.js";
 import { hasRequest } from "./has-request.js";
@@ -38,6 +39,7 @@ import { revokeScope } from "./revoke-scope.js";
 import { revokeSession } from "./revoke-session.js";
 import { rewriteSession } from "./rewrite-session.js";
 import { rotateSession } from "./rotate-session.js";
+import { scanSubject } from "./scan-subject.js";
 import { setIncident } from "./set-incident.js";
 import { settleSessions } from "./settle-sessions.js";
 import { touchSessions } from "./touch-sessions.js";
@@ -252,6 +254,8 @@ class ProcessStore implements MemoryStore {
         this.#answer(() => indexProvider(this.#at(command.partition), command)),
       list: (query) => this.#answer(() => listSessions(this.#ofSubject(query), query)),
       find: (query) => this.#answer(() => findSessions(this.#at(query.partition), query)),
+      scanSubject: (query) => this.#answer(() => scanSubject(this.#ofSubject(query), query)),
+      erase: (sessionId) => this.#answer(() => eraseSession(this.#of(sessionId), sessionId)),
       update: (command) => this.#answer(() => updateSession(this.#of(command.sessionId), command)),
       rewrite: (command) =>
         this.#answer(() => rewriteSession(this.#of(command.sessionId), command)),

@@ -47,6 +47,7 @@ function reapOne(partition: MemoryPartition, record: MemoryRecord, nowMs: number
     nowMs < retainedMs ? retainedMs : (retainedForChainMs(partition, record, nowMs) ?? retainedMs);
   if (nowMs >= untilMs) {
     partition.delete(record);
+    partition.statistics.reaped += 1;
   } else {
     partition.schedule(record, untilMs);
   }

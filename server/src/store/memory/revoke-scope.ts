@@ -57,7 +57,10 @@ export function revokeScope(
   if (index !== undefined) {
     // Mark a subject's sessions as revoked now, up to the limit of one step. The sweeper handles
     // the rest.
-    settleEnded(partition, recordsOf(partition, index.after(undefined, SETTLE_MAX)));
+    const records = recordsOf(partition, index.after(undefined, SETTLE_MAX));
+    if (command.isErasure === true)
+      partition.archive.skipping(() => settleEnded(partition, records));
+    else settleEnded(partition, records);
   }
   // `indexed` includes the exempted session, which may have used one of this step's slots.
   if (scope.kind !== "subject" || indexed > SETTLE_MAX) {

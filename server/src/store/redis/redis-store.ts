@@ -18,6 +18,7 @@ import type { Store, StoreOptions } from "../store.js";
 import { appendDenied } from "./append-denied.js";
 import { createSession } from "./create-session.js";
 import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
+import { eraseSession } from "./erase-session.js";
 import { exportArchive } from "./export-archive.js";
 import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
@@ -48,6 +49,7 @@ import { revokeScope } from "./revoke-scope.js";
 import { revokeSession } from "./revoke-session.js";
 import { rewriteSession } from "./rewrite-session.js";
 import { rotateSession } from "./rotate-session.js";
+import { scanSubject } from "./scan-subject.js";
 import { setIncident } from "./set-incident.js";
 import { settleSessions } from "./settle-sessions.js";
 import { touchSessions } from "./touch-sessions.js";
@@ -305,6 +307,8 @@ class RedisStore implements Store {
         indexProvider(command.step === "logout" ? revocations : link, command),
       list: (query) => listSessions(link, query),
       find: (query) => findSessions(link, query),
+      scanSubject: (query) => scanSubject(link, query),
+      erase: (sessionId) => eraseSession(link, sessionId),
       update: (command) => updateSession(link, command),
       rewrite: (command) => rewriteSession(link, command),
       rotate: (command) => rotateSession(link, command),

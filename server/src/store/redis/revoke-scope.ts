@@ -19,6 +19,7 @@ export async function revokeScope(
       ...encodeRequest(command.request),
       ...link.auditArgument(command.audit, command.cause.reasonAdmin),
       event: command.eventId,
+      erasure: command.isErasure,
       ...encodeScope(command.scope),
       ...encodeCause(command.cause),
     },

@@ -22,7 +22,7 @@ import { Duration } from "../../google/protobuf/duration.js";
 import { Timestamp } from "../../google/protobuf/timestamp.js";
 import { Revision } from "./revision.js";
 import { InitiatingEntity, RevocationReason, Session, SessionState, ValidationOutcome } from "./session.js";
-import { Propagation } from "./session_service.js";
+import { AttributeHistory, Propagation } from "./session_service.js";
 
 /** Selects the period and the tenant to report on. */
 export interface GetStatsRequest {
@@ -653,6 +653,117 @@ export interface SetIncidentModeResponse {
     | Timestamp
     | undefined;
   /** The longest time until every cache applies the mode. Unset if unbounded. */
+  effectiveWithin?: Duration | undefined;
+}
+
+/** Selects a page of the data that is stored about one subject. */
+export interface ExportSubjectRequest {
+  /** Required. The subject's tenant. */
+  tenantId?:
+    | string
+    | undefined;
+  /** Required. The subject to export. */
+  subject?:
+    | string
+    | undefined;
+  /** The previous page's `next_page_token`. */
+  pageToken?: string | undefined;
+}
+
+/** A page of a subject's data. Pages of sessions come first, then pages of audit events. */
+export interface ExportSubjectResponse {
+  /**
+   * Active and ended sessions, and the anonymous sessions that their logins replaced. They are
+   * unordered, and a session may appear twice.
+   */
+  sessions?:
+    | ExportedSession[]
+    | undefined;
+  /** The audit events that name the subject, newest first. */
+  auditEvents?:
+    | AuditEvent[]
+    | undefined;
+  /** The next page's token, empty only on the last page. Any page may be empty. */
+  nextPageToken?: string | undefined;
+}
+
+/** The stored data of one session. */
+export interface ExportedSession {
+  /** The session. */
+  session?:
+    | Session
+    | undefined;
+  /** Earlier attribute versions. */
+  history?:
+    | AttributeHistory
+    | undefined;
+  /** The number of times that activity was recorded. */
+  recordedUses?:
+    | bigint
+    | undefined;
+  /**
+   * The names of the private attributes. Their values are often credentials, so only GetSession
+   * returns them.
+   */
+  privateAttributeNames?:
+    | string[]
+    | undefined;
+  /** True if some attributes are missing because this authority instance cannot decrypt them. */
+  unreadable?: boolean | undefined;
+}
+
+/** The subject to erase. */
+export interface EraseSubjectRequest {
+  /** Required. The subject's tenant. */
+  tenantId?:
+    | string
+    | undefined;
+  /** Required. The subject to erase. */
+  subject?:
+    | string
+    | undefined;
+  /** A note for the audit trail, at most 512 bytes. */
+  reasonAdmin?:
+    | string
+    | undefined;
+  /**
+   * How far the revocation should spread before the call returns. REPLICATED covers the deletions
+   * too.
+   */
+  propagation?:
+    | Propagation
+    | undefined;
+  /** Idempotency key. A retry deletes the records that are left, and does not revoke again. */
+  requestId?: string | undefined;
+}
+
+/** The result of erasing a subject. */
+export interface EraseSubjectResponse {
+  /** How many session records this call deleted. */
+  sessionsErased?:
+    | bigint
+    | undefined;
+  /** How many sessions were left because the subject logged in again after the revocation. */
+  newerSessions?:
+    | bigint
+    | undefined;
+  /**
+   * When the last audit entry and revocation event that name the subject will have left the store,
+   * by the store's clock. It holds if nothing names the subject again and the limits
+   * `audit_retention` and `log_retention` are not raised.
+   */
+  completeAt?:
+    | Timestamp
+    | undefined;
+  /** The revision of the REVOKED event. */
+  revision?:
+    | Revision
+    | undefined;
+  /** How far the revocation was confirmed to have spread. */
+  achieved?:
+    | Propagation
+    | undefined;
+  /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin?: Duration | undefined;
 }
 
@@ -3487,6 +3598,532 @@ export const SetIncidentModeResponse: MessageFns<SetIncidentModeResponse> = {
   },
 };
 
+function createBaseExportSubjectRequest(): ExportSubjectRequest {
+  return { tenantId: "", subject: "", pageToken: "" };
+}
+
+export const ExportSubjectRequest: MessageFns<ExportSubjectRequest> = {
+  encode(message: ExportSubjectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    if (message.subject !== undefined && message.subject !== "") {
+      writer.uint32(18).string(message.subject);
+    }
+    if (message.pageToken !== undefined && message.pageToken !== "") {
+      writer.uint32(26).string(message.pageToken);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExportSubjectRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExportSubjectRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.pageToken = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ExportSubjectRequest>): ExportSubjectRequest {
+    return ExportSubjectRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ExportSubjectRequest>): ExportSubjectRequest {
+    const message = createBaseExportSubjectRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.subject = object.subject ?? "";
+    message.pageToken = object.pageToken ?? "";
+    return message;
+  },
+};
+
+function createBaseExportSubjectResponse(): ExportSubjectResponse {
+  return { sessions: [], auditEvents: [], nextPageToken: "" };
+}
+
+export const ExportSubjectResponse: MessageFns<ExportSubjectResponse> = {
+  encode(message: ExportSubjectResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sessions !== undefined && message.sessions.length !== 0) {
+      for (const v of message.sessions) {
+        ExportedSession.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.auditEvents !== undefined && message.auditEvents.length !== 0) {
+      for (const v of message.auditEvents) {
+        AuditEvent.encode(v!, writer.uint32(18).fork()).join();
+      }
+    }
+    if (message.nextPageToken !== undefined && message.nextPageToken !== "") {
+      writer.uint32(26).string(message.nextPageToken);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExportSubjectResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExportSubjectResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = ExportedSession.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.sessions!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const el = AuditEvent.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.auditEvents!.push(el);
+            }
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nextPageToken = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ExportSubjectResponse>): ExportSubjectResponse {
+    return ExportSubjectResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ExportSubjectResponse>): ExportSubjectResponse {
+    const message = createBaseExportSubjectResponse();
+    message.sessions = object.sessions?.map((e) => ExportedSession.fromPartial(e)) || [];
+    message.auditEvents = object.auditEvents?.map((e) => AuditEvent.fromPartial(e)) || [];
+    message.nextPageToken = object.nextPageToken ?? "";
+    return message;
+  },
+};
+
+function createBaseExportedSession(): ExportedSession {
+  return { session: undefined, history: undefined, recordedUses: 0n, privateAttributeNames: [], unreadable: false };
+}
+
+export const ExportedSession: MessageFns<ExportedSession> = {
+  encode(message: ExportedSession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.session !== undefined) {
+      Session.encode(message.session, writer.uint32(10).fork()).join();
+    }
+    if (message.history !== undefined) {
+      AttributeHistory.encode(message.history, writer.uint32(18).fork()).join();
+    }
+    if (message.recordedUses !== undefined && message.recordedUses !== 0n) {
+      if (BigInt.asUintN(64, message.recordedUses) !== message.recordedUses) {
+        throw new globalThis.Error("value provided for field message.recordedUses of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.recordedUses);
+    }
+    if (message.privateAttributeNames !== undefined && message.privateAttributeNames.length !== 0) {
+      for (const v of message.privateAttributeNames) {
+        writer.uint32(34).string(v!);
+      }
+    }
+    if (message.unreadable !== undefined && message.unreadable !== false) {
+      writer.uint32(40).bool(message.unreadable);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExportedSession {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExportedSession();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.session = Session.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.history = AttributeHistory.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.recordedUses = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.privateAttributeNames!.push(el);
+            }
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.unreadable = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ExportedSession>): ExportedSession {
+    return ExportedSession.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ExportedSession>): ExportedSession {
+    const message = createBaseExportedSession();
+    message.session = (object.session !== undefined && object.session !== null)
+      ? Session.fromPartial(object.session)
+      : undefined;
+    message.history = (object.history !== undefined && object.history !== null)
+      ? AttributeHistory.fromPartial(object.history)
+      : undefined;
+    message.recordedUses = (object.recordedUses !== undefined && object.recordedUses !== null)
+      ? BigInt(object.recordedUses)
+      : 0n;
+    message.privateAttributeNames = object.privateAttributeNames?.map((e) => e) || [];
+    message.unreadable = object.unreadable ?? false;
+    return message;
+  },
+};
+
+function createBaseEraseSubjectRequest(): EraseSubjectRequest {
+  return { tenantId: "", subject: "", reasonAdmin: "", propagation: 0, requestId: "" };
+}
+
+export const EraseSubjectRequest: MessageFns<EraseSubjectRequest> = {
+  encode(message: EraseSubjectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    if (message.subject !== undefined && message.subject !== "") {
+      writer.uint32(18).string(message.subject);
+    }
+    if (message.reasonAdmin !== undefined && message.reasonAdmin !== "") {
+      writer.uint32(26).string(message.reasonAdmin);
+    }
+    if (message.propagation !== undefined && message.propagation !== 0) {
+      writer.uint32(32).int32(message.propagation);
+    }
+    if (message.requestId !== undefined && message.requestId !== "") {
+      writer.uint32(42).string(message.requestId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EraseSubjectRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEraseSubjectRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.reasonAdmin = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.propagation = reader.int32() as any;
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.requestId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<EraseSubjectRequest>): EraseSubjectRequest {
+    return EraseSubjectRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<EraseSubjectRequest>): EraseSubjectRequest {
+    const message = createBaseEraseSubjectRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.subject = object.subject ?? "";
+    message.reasonAdmin = object.reasonAdmin ?? "";
+    message.propagation = object.propagation ?? 0;
+    message.requestId = object.requestId ?? "";
+    return message;
+  },
+};
+
+function createBaseEraseSubjectResponse(): EraseSubjectResponse {
+  return {
+    sessionsErased: 0n,
+    newerSessions: 0n,
+    completeAt: undefined,
+    revision: undefined,
+    achieved: 0,
+    effectiveWithin: undefined,
+  };
+}
+
+export const EraseSubjectResponse: MessageFns<EraseSubjectResponse> = {
+  encode(message: EraseSubjectResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sessionsErased !== undefined && message.sessionsErased !== 0n) {
+      if (BigInt.asUintN(64, message.sessionsErased) !== message.sessionsErased) {
+        throw new globalThis.Error("value provided for field message.sessionsErased of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.sessionsErased);
+    }
+    if (message.newerSessions !== undefined && message.newerSessions !== 0n) {
+      if (BigInt.asUintN(64, message.newerSessions) !== message.newerSessions) {
+        throw new globalThis.Error("value provided for field message.newerSessions of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.newerSessions);
+    }
+    if (message.completeAt !== undefined) {
+      Timestamp.encode(message.completeAt, writer.uint32(26).fork()).join();
+    }
+    if (message.revision !== undefined) {
+      Revision.encode(message.revision, writer.uint32(34).fork()).join();
+    }
+    if (message.achieved !== undefined && message.achieved !== 0) {
+      writer.uint32(40).int32(message.achieved);
+    }
+    if (message.effectiveWithin !== undefined) {
+      Duration.encode(message.effectiveWithin, writer.uint32(50).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EraseSubjectResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEraseSubjectResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.sessionsErased = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.newerSessions = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.completeAt = Timestamp.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.revision = Revision.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.achieved = reader.int32() as any;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.effectiveWithin = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<EraseSubjectResponse>): EraseSubjectResponse {
+    return EraseSubjectResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<EraseSubjectResponse>): EraseSubjectResponse {
+    const message = createBaseEraseSubjectResponse();
+    message.sessionsErased = (object.sessionsErased !== undefined && object.sessionsErased !== null)
+      ? BigInt(object.sessionsErased)
+      : 0n;
+    message.newerSessions = (object.newerSessions !== undefined && object.newerSessions !== null)
+      ? BigInt(object.newerSessions)
+      : 0n;
+    message.completeAt = (object.completeAt !== undefined && object.completeAt !== null)
+      ? Timestamp.fromPartial(object.completeAt)
+      : undefined;
+    message.revision = (object.revision !== undefined && object.revision !== null)
+      ? Revision.fromPartial(object.revision)
+      : undefined;
+    message.achieved = object.achieved ?? 0;
+    message.effectiveWithin = (object.effectiveWithin !== undefined && object.effectiveWithin !== null)
+      ? Duration.fromPartial(object.effectiveWithin)
+      : undefined;
+    return message;
+  },
+};
+
 /**
  * Lets operators inspect a deployment and respond to incidents.
  *
@@ -3606,6 +4243,31 @@ export const AdminServiceService = {
       Buffer.from(ReapSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ReapSessionsResponse => ReapSessionsResponse.decode(value),
   },
+  /** Returns the sessions and audit events that are stored about one subject, page by page. */
+  exportSubject: {
+    path: "/coatcheck.v1.AdminService/ExportSubject" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ExportSubjectRequest): Buffer => Buffer.from(ExportSubjectRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ExportSubjectRequest => ExportSubjectRequest.decode(value),
+    responseSerialize: (value: ExportSubjectResponse): Buffer =>
+      Buffer.from(ExportSubjectResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ExportSubjectResponse => ExportSubjectResponse.decode(value),
+  },
+  /**
+   * Revokes all sessions of one subject and deletes their records. The revocation log and the audit
+   * trail name the subject until their retention ends.
+   */
+  eraseSubject: {
+    path: "/coatcheck.v1.AdminService/EraseSubject" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: EraseSubjectRequest): Buffer => Buffer.from(EraseSubjectRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): EraseSubjectRequest => EraseSubjectRequest.decode(value),
+    responseSerialize: (value: EraseSubjectResponse): Buffer =>
+      Buffer.from(EraseSubjectResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): EraseSubjectResponse => EraseSubjectResponse.decode(value),
+  },
 } as const;
 
 export interface AdminServiceServer extends UntypedServiceImplementation {
@@ -3636,6 +4298,13 @@ export interface AdminServiceServer extends UntypedServiceImplementation {
    * instance also does this every second.
    */
   reapSessions: handleUnaryCall<ReapSessionsRequest, ReapSessionsResponse>;
+  /** Returns the sessions and audit events that are stored about one subject, page by page. */
+  exportSubject: handleUnaryCall<ExportSubjectRequest, ExportSubjectResponse>;
+  /**
+   * Revokes all sessions of one subject and deletes their records. The revocation log and the audit
+   * trail name the subject until their retention ends.
+   */
+  eraseSubject: handleUnaryCall<EraseSubjectRequest, EraseSubjectResponse>;
 }
 
 export interface AdminServiceClient extends Client {
@@ -3791,6 +4460,41 @@ export interface AdminServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ReapSessionsResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the sessions and audit events that are stored about one subject, page by page. */
+  exportSubject(
+    request: ExportSubjectRequest,
+    callback: (error: ServiceError | null, response: ExportSubjectResponse) => void,
+  ): ClientUnaryCall;
+  exportSubject(
+    request: ExportSubjectRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ExportSubjectResponse) => void,
+  ): ClientUnaryCall;
+  exportSubject(
+    request: ExportSubjectRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ExportSubjectResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Revokes all sessions of one subject and deletes their records. The revocation log and the audit
+   * trail name the subject until their retention ends.
+   */
+  eraseSubject(
+    request: EraseSubjectRequest,
+    callback: (error: ServiceError | null, response: EraseSubjectResponse) => void,
+  ): ClientUnaryCall;
+  eraseSubject(
+    request: EraseSubjectRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: EraseSubjectResponse) => void,
+  ): ClientUnaryCall;
+  eraseSubject(
+    request: EraseSubjectRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: EraseSubjectResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -261,7 +261,6 @@ export class MemoryPartition {
     this.records.delete(record.sessionId);
     this.queue.delete(record.sessionId);
     this.unindex(record);
-    this.statistics.reaped += 1;
   }
 
   /** Returns the next number in the partition's sequence of created sessions. */

@@ -28,6 +28,24 @@ export class MemoryArchive {
     else this.#waiting.set(record.sessionId, record);
   }
 
+  /** Runs `work` without queuing the sessions that it ends. */
+  skipping(work: () => void): void {
+    const waitingMax = this.#waitingMax;
+    this.#waitingMax = undefined;
+    work();
+    this.#waitingMax = waitingMax;
+  }
+
+  /** Returns the queued sessions whose data contains `bytes`. */
+  find(bytes: Buffer): SessionRecord[] {
+    return [...this.#waiting.values()].filter(({ facts }) => facts.includes(bytes));
+  }
+
+  /** Takes a session out of the queue. */
+  remove(sessionId: string): void {
+    this.#waiting.delete(sessionId);
+  }
+
   /**
    * Removes the sessions that the exporter has written, and returns the next batch. Returns
    * undefined if there is nothing to export or another exporter holds the claim.

@@ -1,0 +1,152 @@
+import {
+  type ExportedSession,
+  type ExportSubjectRequest,
+  type ExportSubjectResponse,
+  ListAuditEventsRequest,
+  Session,
+} from "@coatcheck/proto";
+
+import { millisToTimestamp } from "../../codec/convert.js";
+import { openFacts, privatePart } from "../../codec/encrypted-facts.js";
+import { sessionOf } from "../../codec/session-codec.js";
+import type { Keyring } from "../../session/cipher.js";
+import { parseSessionId } from "../../session/token.js";
+import type { SessionRecord } from "../../store/commands/session-record.js";
+import type { Store } from "../../store/store.js";
+import type { CallContext } from "../calls/call-context.js";
+import { enforceRules, invalidField } from "../rules/field-rules.js";
+import { EXPORT_SUBJECT_RULES } from "../rules/privacy-rules.js";
+import { anonymousPredecessors } from "./anonymous-predecessors.js";
+import { listAuditEvents } from "./list-audit-events.js";
+
+/*
+ * ExportSubject scans the subject's partition for its sessions, and then reads its audit events. It
+ * writes nothing, so checking an erasure with it does not store the subject's name again.
+ */
+
+/** The maximum number of scan steps and session reads per page. */
+const STEPS_MAX = 64;
+
+/** A page ends after the session that exceeds this size. gRPC clients accept 4 MB by default. */
+const PAGE_BYTES = 1_000_000;
+
+const AUDIT_PAGE_SIZE = 500;
+const WHOLE = { history: true, privateFacts: true };
+
+/** A store that returns session data without decrypting it, and the keys. */
+interface Exporting {
+  readonly store: Pick<Store, "sessions" | "audit">;
+  readonly keyring: Keyring;
+}
+
+/** A position in the sessions. */
+interface ScanCursor {
+  /** Sessions that the scan has found and that no page has returned yet. */
+  readonly pending: string[];
+  /** The store's cursor. It is empty before the first step, and undefined after the last. */
+  after: string | undefined;
+}
+
+/** Reads a page of a subject's data. */
+export async function exportSubject(
+  environment: Exporting,
+  request: ExportSubjectRequest,
+  context: Pick<CallContext, "check">,
+): Promise<ExportSubjectResponse> {
+  enforceRules(EXPORT_SUBJECT_RULES, request);
+  const { tenantId, subject, pageToken } = request;
+  if (!pageToken.startsWith(AUDIT_TOKEN)) return await readSessions(environment, request, context);
+  const query = ListAuditEventsRequest.create({
+    ...{ tenantId, subject, pageSize: AUDIT_PAGE_SIZE },
+    pageToken: pageToken.slice(AUDIT_TOKEN.length),
+  });
+  const { events, nextPageToken } = await listAuditEvents(environment.store.audit, query, context);
+  return {
+    sessions: [],
+    auditEvents: events,
+    nextPageToken: nextPageToken === "" ? "" : AUDIT_TOKEN + nextPageToken,
+  };
+}
+
+async function readSessions(
+  { store: { sessions: store }, keyring }: Exporting,
+  { tenantId, subject, pageToken }: ExportSubjectRequest,
+  context: Pick<CallContext, "check">,
+): Promise<ExportSubjectResponse> {
+  const cursor = parsePageToken(pageToken);
+  const records: SessionRecord[] = [];
+  for (let step = 0; step < STEPS_MAX && sizeOf(records) < PAGE_BYTES; step += 1) {
+    context.check();
+    const sessionId = cursor.pending.shift();
+    if (sessionId === undefined) {
+      if (cursor.after === undefined) break;
+      const found = await store.scanSubject({ tenantId, subject, after: cursor.after });
+      cursor.pending.push(...found.sessionIds);
+      cursor.after = found.next;
+      continue;
+    }
+    // The id may come from the page token, so the store must check its owner.
+    const record = await store.read(sessionId, { tenantIds: [tenantId], subject }, WHOLE);
+    if (record === undefined) continue;
+    records.push(record);
+    for (const anonymousId of await anonymousPredecessors(store, record)) {
+      const anonymous = await store.read(anonymousId, undefined, WHOLE);
+      if (anonymous !== undefined) records.push(anonymous);
+    }
+  }
+  return {
+    sessions: records.map((record) => toExported(keyring, record)),
+    auditEvents: [],
+    nextPageToken: formatPageToken(cursor),
+  };
+}
+
+function sizeOf(records: readonly SessionRecord[]): number {
+  const versions = records.flatMap((record) => [record, ...(record.history ?? [])]);
+  return versions.reduce((sum, { facts }) => sum + facts.length, 0);
+}
+
+function toExported(keyring: Keyring, record: SessionRecord): ExportedSession {
+  const { sessionId } = record;
+  let unreadable = false;
+  function open(stored: Parameters<typeof openFacts>[1]): Buffer {
+    const facts = openFacts(keyring, stored);
+    unreadable ||= facts === undefined;
+    return facts ?? stored.facts;
+  }
+  const session = sessionOf({ ...record, facts: open(record) });
+  const entries = (record.history ?? []).map(({ version, updatedAtMs, facts }) => ({
+    version: BigInt(version),
+    updatedAt: millisToTimestamp(updatedAtMs),
+    attributes: Session.decode(open({ sessionId, facts })).attributes,
+  }));
+  const part = privatePart(record);
+  const privateAttributeNames = part ? [...Session.decode(open(part)).attributes.keys()] : [];
+  const recordedUses = BigInt(record.recordedUses);
+  return { session, history: { entries }, recordedUses, privateAttributeNames, unreadable };
+}
+
+/** The prefix of the tokens of audit pages. The rest is a token of ListAuditEvents. */
+const AUDIT_TOKEN = "a.";
+/** A token of a page of sessions: the store's cursor or "end", and then the pending ids. */
+const SCAN_TOKEN = /^s\.(end|\d{1,16}-[a-z]?(\d{1,20}))((?:\.\w+)*)$/;
+/** Redis returns a small sorted set in one scan, so a token can list a few hundred ids. */
+const SCAN_TOKEN_CHARS_MAX = 32_768;
+
+function formatPageToken({ pending, after }: ScanCursor): string {
+  const isDone = pending.length === 0 && after === undefined;
+  return isDone ? AUDIT_TOKEN : ["s", after ?? "end", ...pending].join(".");
+}
+
+function parsePageToken(text: string): ScanCursor {
+  if (text === "") return { pending: [], after: "" };
+  const match = text.length > SCAN_TOKEN_CHARS_MAX ? null : SCAN_TOKEN.exec(text);
+  const [, after, cursor = "0", ids = ""] = match ?? [];
+  const pending = ids.split(".").slice(1);
+  const isSound =
+    BigInt(cursor) < 2n ** 64n && pending.every((id) => parseSessionId(id) !== undefined);
+  if (after === undefined || !isSound) {
+    throw invalidField("page_token", "empty or the next_page_token of the previous response");
+  }
+  return { pending, after: after === "end" ? undefined : after };
+}

@@ -1,0 +1,40 @@
+import { type EraseSubjectRequest, type ExportSubjectRequest, Propagation } from "@coatcheck/proto";
+
+import {
+  type FieldsOf,
+  freeText,
+  identifier,
+  knownEnum,
+  requestId,
+  rulesOf,
+} from "./field-rules.js";
+import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
+import { TENANT_BYTES } from "./session-rules.js";
+import { SENTENCE_BYTES } from "./termination-rules.js";
+
+type Subject = Pick<ExportSubjectRequest, "tenantId" | "subject">;
+
+/** The subject is required, because an empty one would match every anonymous session. */
+function subject<Message extends Subject>(): FieldsOf<Subject, Message> {
+  return {
+    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
+    subject: [
+      identifier("subject", (m) => m.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX }),
+    ],
+  };
+}
+
+/** The rules of ExportSubject. */
+export const EXPORT_SUBJECT_RULES = rulesOf<ExportSubjectRequest>({
+  ...subject<ExportSubjectRequest>(),
+  // The handler validates the page token when it parses it.
+  pageToken: [],
+});
+
+/** The rules of EraseSubject. */
+export const ERASE_SUBJECT_RULES = rulesOf<EraseSubjectRequest>({
+  ...subject<EraseSubjectRequest>(),
+  reasonAdmin: [freeText("reason_admin", (m) => m.reasonAdmin, SENTENCE_BYTES)],
+  propagation: [knownEnum("propagation", (m) => m.propagation, Propagation)],
+  requestId: [requestId((m) => m.requestId)],
+});
