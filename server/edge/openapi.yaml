@@ -7,7 +7,7 @@ paths:
   /v1/auth/{rule}:
     get:
       operationId: authorize
-      description: Decides whether a proxy may forward a request (forward-auth). The proxy sends the original request's headers, with any HTTP method and no body.
+      description: Decides whether a proxy may forward a request (forward-auth). The proxy sends the original request's headers, with any HTTP method and no body. An empty rule name selects proxy.default_rule. With cors, a preflight from a trusted origin gets 200 without an identity.
       security: &user [{ cookie: [] }, { bearer: [] }, {}]
       parameters:
         - &rule {
@@ -18,29 +18,47 @@ paths:
             description: The name of a rule in the edge's configuration file.,
           }
         - {
+            name: redirect,
+            in: query,
+            schema: *text,
+            description: A flag without a value. It asks for a 302 instead of a 401 with x-coatcheck-login.,
+          }
+        - {
+            name: credentials,
+            in: query,
+            schema: *text,
+            description: A flag without a value. It asks for the cookie and authorization headers even without strip_token.,
+          }
+        - {
+            name: path,
+            in: query,
+            schema: *text,
+            description: The edge ignores the query from this parameter on. Envoy appends the client's path here.,
+          }
+        - {
             name: X-Forwarded-Method,
             in: header,
             required: true,
             schema: *text,
-            description: The HTTP method of the original request.,
+            description: The HTTP method of the original request. proxy.method_header names a header to use instead.,
           }
         - {
             name: X-Forwarded-Host,
             in: header,
             schema: *text,
-            description: The Host header of the original request. The CSRF check compares it with Origin.,
+            description: The Host header of the original request. The CSRF check compares it with Origin. proxy.url_header names a header with the whole URL to use instead of this header and X-Forwarded-Uri.,
           }
         - {
             name: X-Forwarded-For,
             in: header,
             schema: *text,
-            description: The edge uses the last address in this list as the client's IP address.,
+            description: The edge uses the last address in this list as the client's IP address. proxy.address_header names a header to use instead.,
           }
         - {
             name: X-Forwarded-Uri,
             in: header,
             schema: *text,
-            description: The path and query of the original request. The edge never uses it to select a rule.,
+            description: The path and query of the original request. The edge never uses it to select a rule. A login redirect needs it.,
           }
       responses:
         "400": { description: X-Forwarded-Uri does not begin with a slash. }
@@ -88,8 +106,21 @@ paths:
                 schema: *text,
                 description: Cookies that the proxy must forward to the client with any status. Each is also sent in one of the headers x-coatcheck-cookie-1 to x-coatcheck-cookie-4.,
               }
+            x-coatcheck-credentials:
+              {
+                schema: *text,
+                description: Has the value replace if strip_token or the credentials flag applies. The proxy must then replace the request's Cookie and Authorization headers with those of this response. It must remove any that the response lacks.,
+              }
+            cookie: { schema: *text, description: The cookies for the service. }
+            authorization: { schema: *text, description: The Authorization header for the service. }
+            x-envoy-auth-headers-to-remove:
+              { schema: *text, description: Names those of the two headers that are left out. }
+        "302":
+          description: A browser navigated without a valid session. This needs login.url and the redirect flag.
+          headers:
+            location: { schema: *text, description: The login URL with the return path. }
         "401": &unauthorized
-          description: The request has no valid session, so the user must log in.
+          description: The request has no valid session, so the user must log in. For a browser navigation, /v1/auth puts the URL for a login redirect into x-coatcheck-login.
           content:
             application/json:
               schema: &refusal { $ref: "#/components/schemas/Refusal" }
@@ -101,7 +132,7 @@ paths:
               schema: *refusal
               example: { code: authentication-too-old, message: Please confirm who you are. }
         "503": &unavailable
-          description: The edge could not check the session, or the rule does not exist. Do not log the user out; retry after the delay in Retry-After.
+          description: The edge could not check the session, the rule does not exist, or the proxy omitted a required header or the address for a session that is bound to one. Do not log the user out; retry after the delay in Retry-After.
           content:
             application/json:
               schema: *refusal
@@ -155,6 +186,13 @@ paths:
       security: *user
       parameters: [*rule]
       responses: { "200": *answer, "401": *unauthorized, "403": *forbidden, "503": *unavailable }
+    options:
+      operationId: mePreflight
+      description: &preflight Answers a CORS preflight. With cors, this endpoint's responses and all refusals of /v1/auth have CORS headers for an origin in csrf.trusted_origins.
+      parameters: [*rule]
+      responses: &preflighted
+        "204": { description: The origin may send the request with credentials. }
+        "405": { description: CORS is off or this is not a preflight from a trusted origin. }
   /v1/logout/{rule}:
     post:
       operationId: logout
@@ -165,6 +203,11 @@ paths:
         "204": { description: The session was revoked or the request had no active session. }
         "403": *forbidden
         "503": *unavailable
+    options:
+      operationId: logoutPreflight
+      description: *preflight
+      parameters: [*rule]
+      responses: *preflighted
   /.well-known/jwks.json:
     get:
       operationId: keys

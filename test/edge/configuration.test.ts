@@ -27,6 +27,14 @@ describe("the edge's configuration file", () => {
     [{ cookie: { name: "__Host-id", domain: "shop.example" } }, "begins with __Secure-"],
     [{ cookie: { secure: false, partitioned: true } }, "Invalid cookie.secure"],
     [{ csrf: { trusted_origins: ["shop.example/"] } }, "expected lower-case origins"],
+    [{ proxy: { method_header: ["X-A", "X-B"] } }, "proxy.method_header"],
+    [{ proxy: { method_header: "X-A, X-B" } }, "one header name"],
+    [{ proxy: { default_rule: "constructor" } }, "there is no rule of that name"],
+    [{ cors: true }, "cors requires at least one origin in csrf.trusted_origins"],
+    [{ login: { url: "//evil.example" } }, "a path such as /login"],
+    [{ login: { url: "javascript:alert(1)" } }, "a path such as /login"],
+    [{ login: { url: "/login\r\nx: y" } }, "a path such as /login"],
+    [{ login: { url: "/login", return_parameter: "a&b" } }, "login.return_parameter"],
   ])("is rejected with a message that names the mistake: %j", async ([keys, told]) => {
     await expect(startWorld(keys)).rejects.toThrow(told);
   });

@@ -79,6 +79,7 @@ describe("forward-auth", () => {
 
     expect(complaints).toEqual([
       "the proxy requested a rule that is not in the edge's configuration file",
+      "the proxy did not name a rule, and proxy.default_rule is not set",
       "the proxy did not send the X-Forwarded-Method header",
     ]);
     expect(await scrape(edge)).toContain(

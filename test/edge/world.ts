@@ -69,7 +69,10 @@ export async function startWorld(
   const authority = await startTestAuthority({
     maxStalenessMs: BOUND_MS,
     limits: { eventLoopDelayMaxMs: 0, missesPerSessionMax: 3 },
-    policies: { bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } } },
+    policies: {
+      bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } },
+      browser: { binding: { ipAddress: "off", userAgent: "enforce", deviceId: "off" } },
+    },
   });
   const line = await startCutProxy({ targetPort: authority.port });
   const patient = { credentials: "plaintext", deadlineMs: 30_000 } as const;

@@ -34,7 +34,7 @@ describe("a client from Envoy's own definitions", () => {
 
     await run(`${ROOT}node_modules/.bin/buf`, "build", "--config", config, "--output", ours);
 
-    expect(await envoyClient("compare", ours)).toEqual({ compared: 38, different: [] });
+    expect(await envoyClient("compare", ours)).toEqual({ compared: 43, different: [] });
   });
 
   it("is understood, and understands each kind of answer", async () => {

@@ -1,6 +1,5 @@
-import { type Session, SessionAuthorityError } from "@coatcheck/client";
+import { type Session, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import {
-  type GateRequest,
   type RequestSession,
   type SessionGate,
   SessionRefusal,
@@ -11,21 +10,13 @@ import type { Counter } from "@opentelemetry/api";
 import type { Clock } from "../base/clock.js";
 import { traceOf } from "../base/error-trace.js";
 import type { Log } from "../base/log.js";
+import { needsAddress } from "./address-binding.js";
+import { corsHeaders, isPreflight } from "./cors.js";
 import { type Identity, identityOf } from "./identity.js";
+import { loginUrlFor } from "./login-redirect.js";
+import type { ProxyRequest } from "./proxy-request.js";
 import type { EdgeRule, EdgeSettings } from "./settings.js";
-
-/** A client's request as the proxy describes it, over either forward-auth or ext_authz. */
-export interface ProxyRequest extends Pick<GateRequest<unknown>, "header" | "ipAddress"> {
-  /** The name of the rule, chosen by the proxy. The edge never derives it from the request path. */
-  readonly rule: string;
-  /** The client's HTTP method, or an empty string if the proxy did not send it. */
-  readonly method: string;
-  /**
-   * `pass` returns the identity for a service, with an assertion if the rule has an audience.
-   * `show` returns it for the user, without an assertion. `logout` revokes the session.
-   */
-  readonly action: "pass" | "show" | "logout";
-}
+import { type Credentials, credentialsOf } from "./strip-token.js";
 
 /** The result of a check. The request is allowed if there is no refusal. */
 export interface Decision {
@@ -36,14 +27,23 @@ export interface Decision {
   readonly cookies: readonly string[];
   /** The headers that keep every cache from storing a response with these cookies. */
   readonly cacheHeaders: readonly (readonly [name: string, value: string])[];
+  /** The CORS headers for a response that the edge makes itself, and not the service. */
+  readonly corsHeaders: Readonly<Record<string, string>>;
+  /** The URL to redirect to instead of sending the refusal. */
+  readonly loginUrl: string | undefined;
+  /** The credentials that the service receives instead of the client's, if the token is stripped. */
+  readonly credentials: Credentials | undefined;
 }
 
-type Verdict = Omit<Decision, "cookies" | "cacheHeaders">;
+type Verdict = Pick<Decision, "refusal" | "identity" | "assertion">;
 
 /** The settings from one version of the file, with the gate built from them. */
 export interface Gated extends EdgeSettings {
   readonly gate: SessionGate<EdgeRule>;
+  readonly sessions: SessionClient;
 }
+
+type NamedRule = EdgeRule & Pick<Gated, "signer"> & { readonly name: string };
 
 interface DeciderParts {
   readonly settings: { readonly current: Gated };
@@ -74,6 +74,11 @@ const HINTS = new Map([
   ],
 ]);
 
+const NO_RULE = "the proxy did not name a rule, and proxy.default_rule is not set";
+const UNKNOWN_RULE = "the proxy requested a rule that is not in the edge's configuration file";
+const NO_ADDRESS =
+  "the session is bound to an IP address, but the proxy did not send the client's address; check proxy.address_header";
+
 /** Allows or refuses requests. The HTTP and gRPC listeners share it. */
 export class Decider {
   readonly #parts: DeciderParts;
@@ -83,27 +88,40 @@ export class Decider {
     this.#parts = parts;
   }
 
+  /** The settings that are in effect. */
+  get settings(): EdgeSettings {
+    return this.#parts.settings.current;
+  }
+
   /** Checks a request. Any unexpected error becomes a refusal with status 503. */
   async decide(request: ProxyRequest): Promise<Decision> {
     const settings = this.#parts.settings.current;
-    const rule = settings.rules.get(request.rule);
+    const name = request.rule === "" ? (settings.proxy.defaultRule ?? "") : request.rule;
+    const rule = settings.rules.get(name);
     let visit: Visit | undefined;
-    let verdict: Verdict;
+    let verdict: Verdict = {};
     try {
-      if (rule === undefined)
-        throw unavailable(
-          "the proxy requested a rule that is not in the edge's configuration file",
-        );
-      if (request.method === "")
-        throw unavailable("the proxy did not send the X-Forwarded-Method header");
-      // `onEnd` is unused, because the visit ends at `writeHeaders`. Spreads come last in these
-      // object literals, because V8 is slow to add properties after a spread.
-      visit = await settings.gate.open({ native: rule, onEnd: ignore, ...request });
-      if (visit.refusal !== undefined) throw visit.refusal;
-      verdict = await this.#judge(visit.coatcheck, request, { signer: settings.signer, ...rule });
+      if (rule === undefined) throw unavailable(name === "" ? NO_RULE : UNKNOWN_RULE);
+      if (request.method === "") throw unavailable(missingHeaders(settings));
+      if (!isPreflight(settings.corsOrigins, request.method, request.header)) {
+        // `onEnd` is unused, because the visit ends at `writeHeaders`. Spreads come last in these
+        // object literals, because V8 is slow to add properties after a spread.
+        visit = await settings.gate.open({ native: rule, onEnd: ignore, ...request });
+        if (visit.refusal !== undefined) throw visit.refusal;
+        const isUndecidable =
+          request.ipAddress === undefined &&
+          request.action !== "logout" &&
+          (await needsAddress(visit.coatcheck, request.header, {
+            tenantId: rule.tenantId,
+            ...settings,
+          }));
+        if (isUndecidable) throw unavailable(NO_ADDRESS);
+        const named = { name, signer: settings.signer, ...rule };
+        verdict = await this.#judge(visit.coatcheck, request, named);
+      }
     } catch (error) {
       const refusal = error instanceof SessionRefusal ? error : unavailable(error);
-      if (refusal.status === 503) this.#warn(refusal.cause, request.rule);
+      if (refusal.status === 503) this.#warn(refusal.cause, name);
       verdict = { refusal };
     }
     const cookies: string[] = [];
@@ -115,16 +133,25 @@ export class Decider {
       append: (_, value) => cookies.push(value),
     });
     this.#parts.decisions.add(1, {
-      rule: rule === undefined ? "" : request.rule,
+      rule: rule === undefined ? "" : name,
       code: verdict.refusal?.code ?? "ok",
     });
-    return { cookies, cacheHeaders, ...verdict };
+    const { login, stripper, corsOrigins } = settings;
+    const isStripped = verdict.refusal === undefined && (rule?.stripsToken ?? false);
+    return {
+      cookies,
+      cacheHeaders,
+      corsHeaders: corsHeaders(corsOrigins, request.header),
+      loginUrl: login && verdict.refusal?.status === 401 ? loginUrlFor(login, request) : undefined,
+      credentials: isStripped ? stripper.strip(credentialsOf(request.header)) : undefined,
+      ...verdict,
+    };
   }
 
   async #judge(
     coatcheck: RequestSession,
-    { action, rule }: ProxyRequest,
-    { isOptional, demands, attributes, audience, signer }: EdgeRule & Pick<Gated, "signer">,
+    { action }: ProxyRequest,
+    { name, isOptional, demands, attributes, audience, signer }: NamedRule,
   ): Promise<Verdict> {
     if (action === "logout") {
       await coatcheck.logout();
@@ -138,7 +165,7 @@ export class Decider {
     const identity = identityOf(session, attributes);
     return {
       identity,
-      assertion: await signer.sign(session, { rule, audience, identity, ...times }),
+      assertion: await signer.sign(session, { rule: name, audience, identity, ...times }),
     };
   }
 
@@ -183,6 +210,12 @@ export class Decider {
       "the edge could not check a request and responded with 503; the why field has the cause",
     );
   }
+}
+
+function missingHeaders({ proxy: { methodHeader, urlHeader } }: EdgeSettings): string {
+  const method = methodHeader.replace(/\b[a-z]/g, (letter) => letter.toUpperCase());
+  const url = urlHeader === undefined ? "" : `, or did not send a URL in ${urlHeader}`;
+  return `the proxy did not send the ${method} header${url}`;
 }
 
 function unavailable(cause: unknown): SessionRefusal {

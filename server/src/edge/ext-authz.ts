@@ -5,6 +5,7 @@ import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
 
 import type { Decider, Decision } from "./decider.js";
 import { identityHeaders } from "./identity.js";
+import { clientAddress } from "./proxy-request.js";
 
 /*
  * The gRPC service for Envoy's `ext_authz` filter. `server/edge/proto` defines the fields it uses.
@@ -12,18 +13,22 @@ import { identityHeaders } from "./identity.js";
 
 type Texts = Readonly<Partial<Record<string, string>>>;
 
+interface HttpRequest {
+  readonly method?: string;
+  readonly host?: string;
+  readonly path?: string;
+  readonly headers?: Texts;
+  readonly headerMap?: {
+    readonly headers?: readonly { readonly key: string; readonly rawValue?: Buffer }[];
+  };
+}
+
 interface CheckRequest {
   readonly attributes?: {
     readonly source?: {
       readonly address?: { readonly socketAddress?: { readonly address?: string } };
     };
-    readonly request?: {
-      readonly http?: {
-        readonly method?: string;
-        readonly host?: string;
-        readonly headers?: Texts;
-      };
-    };
+    readonly request?: { readonly http?: HttpRequest };
     readonly contextExtensions?: Texts;
   };
 }
@@ -53,15 +58,27 @@ const LIMITS = {
 export function createExtAuthzServer(decider: Decider): Server {
   const includeDirs = [fileURLToPath(new URL("../../edge/proto", import.meta.url))];
   const contract = loadSync("envoy/service/auth/v3/external_auth.proto", { includeDirs });
-  const check: handleUnaryCall<CheckRequest, object> = ({ request: { attributes } }, done) => {
-    const { method = "", host, headers = {} } = attributes?.request?.http ?? {};
+  const check: handleUnaryCall<CheckRequest, object> = ({ request, metadata }, done) => {
+    const { attributes } = request;
+    const http = attributes?.request?.http ?? {};
+    const headers = headersOf(http);
+    // The source is the TCP peer, which may be a load balancer. Envoy can name the client that it
+    // trusts in the call's metadata, which a client cannot influence.
+    const seen =
+      metadata.get("x-coatcheck-client-address").at(-1)?.toString() ??
+      attributes?.source?.address?.socketAddress?.address;
     decider
       .decide({
         action: "pass",
         rule: attributes?.contextExtensions?.["rule"] ?? "",
-        method,
-        ipAddress: attributes?.source?.address?.socketAddress?.address,
-        header: (name) => (name === "host" ? host : headers[name]),
+        method: http.method ?? "",
+        target: http.path,
+        ipAddress: clientAddress(
+          decider.settings.proxy.addressHeader,
+          (name) => headers[name],
+          seen,
+        ),
+        header: (name) => (name === "host" ? http.host : headers[name]),
       })
       .then((decision) => {
         done(null, toResponse(decision, headers));
@@ -77,17 +94,36 @@ export function createExtAuthzServer(decider: Decider): Server {
   return server;
 }
 
+/**
+ * Returns the request's headers. Only with `encode_raw_headers` does Envoy keep several `Cookie`
+ * headers apart. Otherwise it has already joined them with commas.
+ */
+function headersOf({ headers = {}, headerMap }: HttpRequest): Texts {
+  if (headerMap?.headers === undefined) return headers;
+  const joined = new Map<string, string>();
+  for (const { key, rawValue = "" } of headerMap.headers) {
+    const before = joined.get(key)?.concat(key === "cookie" ? "; " : ",") ?? "";
+    joined.set(key, before + rawValue.toString());
+  }
+  return Object.fromEntries(joined);
+}
+
 function toResponse(decision: Decision, sent: Texts): object {
-  const { refusal, identity, assertion, cookies, cacheHeaders } = decision;
+  const { refusal, identity, assertion, cookies, cacheHeaders, loginUrl } = decision;
   const forUser = cookies.map((cookie) =>
     option(["set-cookie", cookie], "APPEND_IF_EXISTS_OR_ADD"),
   );
   if (refusal !== undefined) {
-    const headers = Object.entries({ ...refusal.headers, "content-type": "application/json" });
+    const headers = Object.entries({
+      ...refusal.headers,
+      ...decision.corsHeaders,
+      ...(loginUrl !== undefined && { location: loginUrl }),
+      "content-type": "application/json",
+    });
     return {
       status: { code: CODES[refusal.status] },
       deniedResponse: {
-        status: { code: refusal.status },
+        status: { code: loginUrl === undefined ? refusal.status : 302 },
         headers: [...headers.map((header) => option(header)), ...forUser],
         body: JSON.stringify(refusal),
       },
@@ -96,7 +132,10 @@ function toResponse(decision: Decision, sent: Texts): object {
   if (cookies.length > 0) forUser.push(...cacheHeaders.map((header) => option(header)));
   else if (identity !== undefined)
     forUser.push(option(["cache-control", "no-store"], "ADD_IF_ABSENT"));
-  const injected = identityHeaders(identity, assertion);
+  const stripped = Object.entries(decision.credentials ?? {}).filter(
+    ([name, value]) => value !== (sent[name] ?? ""),
+  );
+  const injected = { ...identityHeaders(identity, assertion), ...Object.fromEntries(stripped) };
   const named = new Set([
     ...Object.keys(injected),
     ...Object.keys(sent).filter((name) => IDENTITY_HEADER.test(name)),

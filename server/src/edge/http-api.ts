@@ -11,9 +11,17 @@ import {
   readBody,
 } from "../base/http-body.js";
 import { decodeText } from "../base/text.js";
-import type { Decider, Decision, ProxyRequest } from "./decider.js";
+import { isPreflight, preflightHeaders } from "./cors.js";
+import type { Decider, Decision } from "./decider.js";
+import {
+  credentialHeaders,
+  describeChecked,
+  describeForwarded,
+  nginxHeaders,
+} from "./forward-auth.js";
 import { identityHeaders } from "./identity.js";
 import { renderOpenApi } from "./openapi-page.js";
+import { credentialsOf } from "./strip-token.js";
 
 /* The edge's HTTP API, which `server/edge/openapi.yaml` specifies. */
 
@@ -60,12 +68,13 @@ export function createHttpApi(parts: ApiParts): RequestListener {
     const [method = request.method, reply] = routes.get(start) ?? [];
     if (reply === undefined)
       return mistake(404, "Unknown path. GET /docs lists the edge's endpoints.");
-    if (method !== request.method)
-      return {
+    if (method === request.method) return await reply(request, rule, body);
+    return (
+      preflightReply(parts.decider, request, start) ?? {
         ...mistake(405, `Use the method ${String(method)} for this path`),
         headers: { allow: method },
-      };
-    return await reply(request, rule, body);
+      }
+    );
   }
 
   return (request, response) => {
@@ -89,34 +98,24 @@ export function createHttpApi(parts: ApiParts): RequestListener {
 }
 
 function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
+  async function decideOwn(
+    { method = "", headers }: IncomingMessage,
+    rule: string,
+    action: "show" | "logout",
+  ): Promise<Decision> {
+    const described = describeForwarded(headers, decider.settings.proxy);
+    return await decider.decide({ rule, method, action, ...described });
+  }
+
   return {
-    "/v1/auth/": [
-      undefined,
-      async (request, rule) => {
-        // Traefik routes `GET x:http://host/payment` as `/`, but forwards everything after `x:` to
-        // the service.
-        if (request.headers["x-forwarded-uri"]?.toString().startsWith("/") === false)
-          return mistake(400, "X-Forwarded-Uri must begin with /");
-        const method = request.headers["x-forwarded-method"]?.toString() ?? "";
-        return forProxy(
-          await decider.decide({ rule, method, action: "pass", ...forwarded(request) }),
-        );
-      },
-    ],
-    "/v1/me/": [
-      "GET",
-      async (request, rule) =>
-        asJson(
-          await decider.decide({ ...forwarded(request), rule, method: "GET", action: "show" }),
-        ),
-    ],
+    "/v1/auth/": [undefined, async (request, rule) => await authorize(decider, request, rule)],
+    "/v1/me/": ["GET", async (request, rule) => asJson(await decideOwn(request, rule, "show"))],
     "/v1/logout/": [
       "POST",
-      async (request, rule) =>
-        replyOf(
-          await decider.decide({ ...forwarded(request), rule, method: "POST", action: "logout" }),
-          { status: 204 },
-        ),
+      async (request, rule) => {
+        const decision = await decideOwn(request, rule, "logout");
+        return replyOf(decision, { status: 204, headers: decision.corsHeaders });
+      },
     ],
     "/v1/validate/": ["POST", async (_, rule, body) => await validate(decider, body, rule)],
     "/.well-known/jwks.json": [
@@ -135,18 +134,43 @@ function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
   };
 }
 
-/** Reconstructs the client's request from the headers that the proxy forwarded. */
-function forwarded({ headers }: IncomingMessage): Pick<ProxyRequest, "header" | "ipAddress"> {
-  return {
-    // The last address is the one that the proxy saw. The client can forge the earlier ones.
-    ipAddress: headers["x-forwarded-for"]?.toString().split(",").at(-1)?.trim(),
-    header(name) {
-      if (name === "host") return (headers["x-forwarded-host"] ?? headers.host)?.toString();
-      // A proxy drops `Upgrade` but forwards the other headers of a WebSocket handshake.
-      if (name === "upgrade") return "sec-websocket-version" in headers ? "websocket" : undefined;
-      return headers[name]?.toString();
+/** Answers a preflight for an endpoint that pages call. Returns undefined for other requests. */
+function preflightReply(
+  { settings: { corsOrigins, proxy } }: Decider,
+  { method = "", headers }: IncomingMessage,
+  route: string,
+): Reply | undefined {
+  const { header } = describeForwarded(headers, proxy);
+  return ["/v1/me/", "/v1/logout/"].includes(route) && isPreflight(corsOrigins, method, header)
+    ? { status: 204, headers: preflightHeaders(corsOrigins, header) }
+    : undefined;
+}
+
+/** Answers a forward-auth request. Its query names the optional responses that the proxy handles. */
+async function authorize(decider: Decider, request: IncomingMessage, rule: string): Promise<Reply> {
+  const checked = describeChecked(request.headers, decider.settings.proxy);
+  // Traefik routes `GET x:http://host/payment` as `/`, but forwards everything after `x:` to the
+  // service.
+  if (checked.target?.startsWith("/") === false)
+    return mistake(400, "X-Forwarded-Uri must begin with /");
+  const decision = await decider.decide({ rule, action: "pass", ...checked });
+  const { identity, assertion, loginUrl } = decision;
+  // Envoy appends the client's own path and query to `path=`.
+  const flags = request.url?.split("?", 2)[1]?.split("path=", 1)[0]?.split("&") ?? [];
+  const credentials =
+    decision.credentials ??
+    (flags.includes("credentials") ? credentialsOf(checked.header) : undefined);
+  const reply = replyOf(decision, {
+    status: 200,
+    headers: {
+      ...identityHeaders(identity, assertion),
+      ...(credentials && credentialHeaders(credentials)),
     },
-  };
+  });
+  const headers = { ...reply.headers, ...nginxHeaders(decision) };
+  return loginUrl !== undefined && flags.includes("redirect")
+    ? { status: 302, headers: { ...headers, location: loginUrl } }
+    : { ...reply, headers };
 }
 
 async function validate(decider: Decider, body: Buffer, rule: string): Promise<Reply> {
@@ -162,7 +186,7 @@ async function validate(decider: Decider, body: Buffer, rule: string): Promise<R
     ["authorization", `Bearer ${data.token}`],
     ["user-agent", data.user_agent],
   ]);
-  const described = { header: headers.get.bind(headers), ipAddress: data.ip_address };
+  const described = { header: headers.get.bind(headers), ipAddress: data.ip_address ?? "" };
   return asJson(await decider.decide({ ...described, rule, method: "GET", action: "pass" }));
 }
 
@@ -195,37 +219,16 @@ function parseJson(body: Buffer): unknown {
   }
 }
 
-/**
- * Builds a forward-auth response. The refusal and each cookie also get their own header, because
- * nginx's auth_request ignores the body and reads only one header of each name.
- */
-function forProxy(decision: Decision): Reply {
-  const { identity, assertion, cookies, refusal } = decision;
-  const reply = replyOf(decision, { status: 200, headers: identityHeaders(identity, assertion) });
-  const headers = { ...reply.headers };
-  for (const [index, cookie] of cookies.entries())
-    headers[`x-coatcheck-cookie-${index + 1}`] = cookie;
-  if (refusal !== undefined) headers["x-coatcheck-refusal"] = asciiJson(refusal);
-  return { ...reply, headers };
-}
-
-function asciiJson(value: object): string {
-  return JSON.stringify(value).replace(
-    /[^ -~]/g,
-    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
-}
-
 function asJson(decision: Decision): Reply {
-  const { identity: session = null, assertion } = decision;
-  return replyOf(decision, { status: 200, body: { session, assertion } });
+  const { identity: session = null, assertion, corsHeaders } = decision;
+  return replyOf(decision, { status: 200, headers: corsHeaders, body: { session, assertion } });
 }
 
-function replyOf({ refusal, cookies }: Decision, passed: Reply): Reply {
+function replyOf({ refusal, cookies, corsHeaders }: Decision, passed: Reply): Reply {
   const reply =
     refusal === undefined
       ? passed
-      : { status: refusal.status, headers: refusal.headers, body: refusal };
+      : { status: refusal.status, headers: { ...refusal.headers, ...corsHeaders }, body: refusal };
   return cookies.length === 0
     ? reply
     : { ...reply, headers: { ...reply.headers, "set-cookie": [...cookies] } };

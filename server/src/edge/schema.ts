@@ -2,7 +2,7 @@ import { z } from "zod";
 
 import { duration, name, tenantId, whole } from "../configuration/fields.js";
 
-/* The schema of the edge's YAML file. `docs/operations/edge.md` explains each key. */
+/* The schema of the edge's YAML file. `docs/operations/edge.md` lists each key. */
 
 const DAY_MS = 86_400_000;
 const text = z
@@ -12,6 +12,24 @@ const text = z
 function texts(most: number): z.ZodArray<z.ZodString> {
   return z.array(text).min(1).max(most);
 }
+
+const headerName = z
+  .string()
+  .regex(/^[\da-z-]{1,64}$/i, { error: "one header name of 1 to 64 letters, digits or hyphens" })
+  .transform((given) => given.toLowerCase());
+
+const loginUrl = z
+  .string()
+  .refine(
+    (url) =>
+      /^(?:https?:\/\/[^/]|\/(?!\/))[!-~]{0,1000}$/.test(url) &&
+      !/[#\\]/.test(url) &&
+      URL.canParse(url, "http://localhost"),
+    {
+      error:
+        "a path such as /login or an http(s) URL, in at most 1000 printable ASCII characters without # or \\",
+    },
+  );
 
 const demands = {
   min_aal: whole({ min: 1, max: 3 }).optional(),
@@ -28,6 +46,7 @@ const rule = z
     attributes: texts(16).default([]),
     audience: text.optional(),
     csrf: z.boolean().default(true),
+    strip_token: z.boolean().optional(),
   })
   .refine(
     (given) => given.session !== "optional" || !Object.keys(demands).some((key) => key in given),
@@ -64,6 +83,19 @@ export const edgeSchema = z.strictObject({
     })
     .optional(),
   assertions: z.strictObject({ issuer: text, key_files: texts(8) }).optional(),
+  proxy: z
+    .strictObject({
+      method_header: headerName.default("x-forwarded-method"),
+      url_header: headerName.optional(),
+      address_header: headerName.optional(),
+      default_rule: name().optional(),
+    })
+    .prefault({}),
+  cors: z.boolean().default(false),
+  login: z
+    .strictObject({ url: loginUrl, return_parameter: name().default("return_to") })
+    .optional(),
+  strip_token: z.boolean().default(false),
   cache_entries_max: whole({ min: 0, max: 10_000_000 }).optional(),
 });
 

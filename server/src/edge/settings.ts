@@ -6,8 +6,11 @@ import { PemError, readPem } from "../base/pem.js";
 import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
 import { decodeText } from "../base/text.js";
 import { ConfigurationFileError, parseYaml } from "../configuration/read-file.js";
+import type { CorsOrigins } from "./cors.js";
+import type { LoginPage } from "./login-redirect.js";
 import { type EdgeFile, edgeSchema } from "./schema.js";
 import { Signer } from "./signer.js";
+import { TokenStripper } from "./strip-token.js";
 
 /** A named rule: the session that its routes require, and the data that their services receive. */
 export interface EdgeRule {
@@ -19,6 +22,18 @@ export interface EdgeRule {
   readonly attributes: readonly string[];
   /** The `aud` claim of the rule's assertions, or undefined if the rule signs none. */
   readonly audience: string | undefined;
+  /** True if the rule's services do not receive the token. */
+  readonly stripsToken: boolean;
+}
+
+/** How the proxy describes a request. The header names are in lower case. */
+export interface ProxySettings {
+  readonly methodHeader: string;
+  /** The header with the whole URL, which replaces `X-Forwarded-Host` and `X-Forwarded-Uri`. */
+  readonly urlHeader: string | undefined;
+  readonly addressHeader: string | undefined;
+  /** The rule for a request for which the proxy names none. */
+  readonly defaultRule: string | undefined;
 }
 
 /** The settings from one version of the edge's YAML file. */
@@ -26,6 +41,10 @@ export interface EdgeSettings {
   readonly rules: ReadonlyMap<string, EdgeRule>;
   readonly gateOptions: GateOptions<EdgeRule>;
   readonly signer: Signer | undefined;
+  readonly proxy: ProxySettings;
+  readonly corsOrigins: CorsOrigins;
+  readonly login: LoginPage | undefined;
+  readonly stripper: TokenStripper;
   /** The options of the SDK client, which is created once and not on a reload. */
   readonly client: { readonly tenantIds: readonly string[]; readonly cacheEntriesMax?: number };
 }
@@ -50,9 +69,9 @@ const EXPRESS_SECRETS: SecretBounds = { countMax: 16, bytesMin: 1 };
  */
 export function readSettings(text: string, locate: Locate): EdgeSettings {
   const file = parseYaml(text, edgeSchema);
-  const { assertions, cache_entries_max: cacheEntriesMax } = file;
+  const { assertions, login, cache_entries_max: cacheEntriesMax } = file;
   const rules = new Map(
-    Object.entries(file.rules).map(([name, rule]) => [name, toRule(rule, file.tenant)]),
+    Object.entries(file.rules).map(([name, rule]) => [name, toRule(rule, file)]),
   );
   for (const [name, { audience }] of rules) {
     if (audience !== undefined && assertions === undefined) {
@@ -63,9 +82,14 @@ export function readSettings(text: string, locate: Locate): EdgeSettings {
   }
   const tenants = new Set([file.tenant, ...[...rules.values()].map(({ tenantId }) => tenantId)]);
   const keys = readFiles(locate, "assertions.key_files", assertions?.key_files ?? []).map(toKey);
+  const gateOptions = toGateOptions(file, locate);
   return {
     rules,
-    gateOptions: toGateOptions(file, locate),
+    gateOptions,
+    proxy: toProxySettings(file),
+    corsOrigins: toCorsOrigins(file),
+    login: login && { url: login.url, returnParameter: login.return_parameter },
+    stripper: new TokenStripper(gateOptions),
     signer: assertions && new Signer(assertions.issuer, keys),
     client: {
       tenantIds: [...tenants].sort(),
@@ -74,9 +98,32 @@ export function readSettings(text: string, locate: Locate): EdgeSettings {
   };
 }
 
-function toRule(rule: EdgeFile["rules"][string], tenantId: string): EdgeRule {
+function toProxySettings({ proxy, rules }: EdgeFile): ProxySettings {
+  const { method_header: methodHeader, default_rule: defaultRule } = proxy;
+  if (defaultRule !== undefined && !Object.hasOwn(rules, defaultRule)) {
+    throw new ConfigurationFileError(
+      `proxy.default_rule is ${defaultRule}, but there is no rule of that name`,
+    );
+  }
+  // ingress-nginx sets both headers, and passes on the client's own X-Forwarded-Host.
+  const implied = methodHeader === "x-original-method" ? "x-original-url" : undefined;
   return {
-    tenantId: rule.tenant ?? tenantId,
+    methodHeader,
+    urlHeader: proxy.url_header ?? implied,
+    addressHeader: proxy.address_header,
+    defaultRule,
+  };
+}
+
+function toCorsOrigins({ cors, csrf }: EdgeFile): CorsOrigins {
+  if (cors && csrf.trusted_origins.length === 0)
+    throw new ConfigurationFileError("cors requires at least one origin in csrf.trusted_origins");
+  return cors ? csrf.trusted_origins : undefined;
+}
+
+function toRule(rule: EdgeFile["rules"][string], file: EdgeFile): EdgeRule {
+  return {
+    tenantId: rule.tenant ?? file.tenant,
     demands: {
       allowAnonymous: rule.session !== "user",
       ...(rule.min_aal !== undefined && { minAal: rule.min_aal }),
@@ -88,6 +135,7 @@ function toRule(rule: EdgeFile["rules"][string], tenantId: string): EdgeRule {
     checksCsrf: rule.csrf,
     attributes: rule.attributes,
     audience: rule.audience,
+    stripsToken: rule.strip_token ?? file.strip_token,
   };
 }
 
