@@ -15,6 +15,11 @@ static_resources:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: site
           use_remote_address: true
+          # Behind load balancers, uncomment this line and enter their number.
+          # xff_num_trusted_hops: 1
+          # The routes to the service have no total timeout, because it would cut server-sent events.
+          # A response ends if it is silent for this long.
+          stream_idle_timeout: 300s
           common_http_protocol_options: { headers_with_underscores_action: DROP_HEADER }
           upgrade_configs: [{ upgrade_type: websocket }]
 
@@ -39,17 +44,17 @@ static_resources:
                 typed_per_filter_config: &unasked { edge: { "@type": *per_route, disabled: true } }
 
               - match: { prefix: /public/ }
-                route: { cluster: service }
+                route: &service { cluster: service, timeout: 0s }
                 typed_per_filter_config:
                   edge: { "@type": *per_route, check_settings: { context_extensions: { rule: public } } }
               - match: { prefix: /payment, case_sensitive: false }
-                route: { cluster: service }
+                route: *service
                 typed_per_filter_config:
                   edge: { "@type": *per_route, check_settings: { context_extensions: { rule: payment } } }
               # The service sets the session cookie on this route. Skip the check, so that a cookie
               # from the edge cannot overwrite it.
               - match: { path: /login }
-                route: { cluster: service }
+                route: *service
                 typed_per_filter_config: *unasked
               - match: { safe_regex: { regex: '/session/(me|logout)|/\.well-known/jwks\.json' } }
                 route:
@@ -58,7 +63,7 @@ static_resources:
                   regex_rewrite: { pattern: { regex: '^/session/(.*)' }, substitution: '/v1/\1/user' }
                 typed_per_filter_config: *unasked
               - match: { prefix: / }
-                route: { cluster: service }
+                route: *service
 
           http_filters:
           # Before the check, strip identity headers that the client sent, with any separator.
@@ -72,7 +77,13 @@ static_resources:
           - name: edge
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz
-              grpc_service: { envoy_grpc: { cluster_name: edge_grpc }, timeout: 5s }
+              grpc_service:
+                envoy_grpc: { cluster_name: edge_grpc }
+                timeout: 5s
+                # The address that Envoy trusts. The check itself names only the TCP peer.
+                initial_metadata: [{ key: x-coatcheck-client-address, value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" }]
+              # Keep several Cookie headers apart.
+              encode_raw_headers: true
               failure_mode_allow: false
               status_on_error: { code: ServiceUnavailable }
           - name: router
@@ -81,18 +92,34 @@ static_resources:
           # If the edge does not respond, return the same 503 response that the edge uses.
           local_reply_config:
             mappers:
+            # With cors, list your trusted origins here too, so that they can read this response.
+            - filter:
+                extension_filter:
+                  name: edge_failed_for_listed_origin
+                  typed_config:
+                    "@type": &cel type.googleapis.com/envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter
+                    expression: >-
+                      request.headers['origin'] in ['https://app.invalid'] &&
+                      (response.code_details == 'ext_authz_error' || xds.cluster_name == 'edge_http')
+              status_code: 503
+              headers_to_add:
+              - &retry { header: { key: retry-after, value: "1" } }
+              - &no_store { header: { key: cache-control, value: no-store } }
+              - &vary { header: { key: vary, value: Origin } }
+              - header: { key: access-control-allow-origin, value: "%REQ(ORIGIN)%" }
+              - header: { key: access-control-allow-credentials, value: "true" }
+              - header: { key: access-control-expose-headers, value: Retry-After }
+              body_format_override: &unavailable
+                json_format: { code: unavailable, message: Your session cannot be checked right now. Please try again. }
             - filter:
                 extension_filter:
                   name: edge_failed
                   typed_config:
-                    "@type": type.googleapis.com/envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter
+                    "@type": *cel
                     expression: response.code_details == 'ext_authz_error' || xds.cluster_name == 'edge_http'
               status_code: 503
-              headers_to_add:
-              - header: { key: retry-after, value: "1" }
-              - header: { key: cache-control, value: no-store }
-              body_format_override:
-                json_format: { code: unavailable, message: Your session cannot be checked right now. Please try again. }
+              headers_to_add: [*retry, *no_store, *vary]
+              body_format_override: *unavailable
 
   clusters:
   - name: service

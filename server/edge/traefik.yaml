@@ -21,7 +21,11 @@ http:
   middlewares:
     user:
       forwardAuth: &ask
-        address: http://127.0.0.1:7480/v1/auth/user
+        address: http://127.0.0.1:7480/v1/auth/user?redirect&credentials
+        preserveLocationHeader: true
+        # Traefik always replaces these headers, so ?credentials makes the edge always return them.
+        authResponseHeaders: [Cookie, Authorization]
+        # Keep this off behind a load balancer too, because a client could then forge the method.
         trustForwardHeader: false
         maxResponseBodySize: 65536
         # Traefik deletes the client's headers that match this pattern, and then copies the edge's.
@@ -29,11 +33,11 @@ http:
         # The service cannot set these cookies on a checked route. Update this list if you change
         # cookie.name, cookie.domain or cookie.secure in edge.yaml.
         addAuthCookiesToResponse: [__Host-session, __Host-session-csrf, __Secure-session-recovery, connect.sid]
-    public:  { forwardAuth: { <<: *ask, address: "http://127.0.0.1:7480/v1/auth/public" } }
-    payment: { forwardAuth: { <<: *ask, address: "http://127.0.0.1:7480/v1/auth/payment" } }
+    public:  { forwardAuth: { <<: *ask, address: "http://127.0.0.1:7480/v1/auth/public?redirect&credentials" } }
+    payment: { forwardAuth: { <<: *ask, address: "http://127.0.0.1:7480/v1/auth/payment?redirect&credentials" } }
     # Strips identity headers without checking the session. Only forwardAuth can delete headers by
     # pattern.
-    nobody:  { forwardAuth: { <<: *ask, address: "http://127.0.0.1:7480/healthz", addAuthCookiesToResponse: [none] } }
+    nobody:  { forwardAuth: { <<: *ask, address: "http://127.0.0.1:7480/healthz", authResponseHeaders: [none], addAuthCookiesToResponse: [none] } }
     session: { replacePathRegex: { regex: ^/session/(.*), replacement: /v1/$1/user } }
     answer:
       headers:
@@ -49,6 +53,7 @@ http:
           X-Coatcheck-Cookie-3: ""
           X-Coatcheck-Cookie-4: ""
           X-Coatcheck-Refusal: ""
+          X-Coatcheck-Login: ""
 
   services:
     service: { loadBalancer: { servers: [{ url: "http://127.0.0.1:8000" }] } }

@@ -1,7 +1,7 @@
 // One table for the shipped configurations, each on its real proxy in front of a Python service.
 
 import { once } from "node:events";
-import { createServer, type IncomingMessage, request, type RequestListener } from "node:http";
+import { createServer, type IncomingMessage, request } from "node:http";
 
 import { identityHeaders } from "#server/edge/identity.js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
@@ -10,7 +10,6 @@ import { WebSocket } from "ws";
 import { startCutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { listeningPort } from "../../fixtures/free-port.js";
-import { traefik } from "../../fixtures/proxies/programs.js";
 import {
   type Ports,
   PROXIES,
@@ -19,9 +18,11 @@ import {
 } from "../../fixtures/proxies/start-proxy.js";
 import { print } from "../support/print.js";
 import {
+  ALL,
   type Answer,
   BOUND_MS,
   importedCookie,
+  ownServer,
   send,
   type Sent,
   type Site,
@@ -29,7 +30,6 @@ import {
   startSite,
 } from "./site.js";
 
-const ALL: readonly ProxyName[] = traefik() === undefined ? PROXIES : [...PROXIES, "Traefik"];
 const IDENTITY = Object.keys(identityHeaders());
 const ROUTES = ["/", "/public/", "/payment", "/login"];
 const COOKIES = [
@@ -66,16 +66,6 @@ async function ownProxy(name: ProxyName, ports: Partial<Ports> = {}): Promise<nu
     await child.kill();
   });
   return port;
-}
-
-/** Starts a server that ends with the test, and returns its port. */
-async function ownServer(answer: RequestListener): Promise<number> {
-  const server = createServer(answer);
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => {
-    server.close().closeAllConnections();
-  });
-  return listeningPort(server.address());
 }
 
 function cookiesIn({ headers }: Answer): string[] {

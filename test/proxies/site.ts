@@ -2,10 +2,12 @@ import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import {
+  createServer,
   type IncomingHttpHeaders,
   type IncomingMessage,
   type OutgoingHttpHeaders,
   request,
+  type RequestListener,
 } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -16,13 +18,23 @@ import { call, connect } from "#server/cli/operator/connection.js";
 import { type CreateOptions, createSessionClient, type SessionClient } from "@coatcheck/client";
 import { ImportSessionsRequest } from "@coatcheck/proto";
 import { startTestAuthority } from "@coatcheck/server/testing";
+import { onTestFinished } from "vitest";
 import { parseDocument } from "yaml";
 
 import { type Child, ROOT, startChild, startProcess } from "../../fixtures/child.js";
 import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
-import { python } from "../../fixtures/proxies/programs.js";
-import type { Ports, Scope } from "../../fixtures/proxies/start-proxy.js";
+import { listeningPort } from "../../fixtures/free-port.js";
+import { python, traefik } from "../../fixtures/proxies/programs.js";
+import {
+  type Ports,
+  PROXIES,
+  type ProxyName,
+  type Scope,
+} from "../../fixtures/proxies/start-proxy.js";
 
+/** The proxies that can run on this machine. */
+export const ALL: readonly ProxyName[] =
+  traefik() === undefined ? PROXIES : [...PROXIES, "Traefik"];
 /** The bound L, which passes in real time here. */
 export const BOUND_MS = 4_000;
 /** The environment in which Python finds the shipped verifier, and writes nothing beside it. */
@@ -114,7 +126,18 @@ function writeRules(folder: string): string {
   return join(folder, "edge.yaml");
 }
 
+/** Starts a server that ends with the test, and returns its port. */
+export async function ownServer(answer: RequestListener): Promise<number> {
+  const server = createServer(answer);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    server.close().closeAllConnections();
+  });
+  return listeningPort(server.address());
+}
+
 export interface Sent {
+  readonly host?: string;
   readonly method?: string;
   /** A token for the cookie. */
   readonly token?: string;
@@ -135,10 +158,10 @@ export interface Answer {
 export async function send(
   port: number,
   path: string,
-  { method, token, headers, body, trailers }: Sent = {},
+  { host = "127.0.0.1", method, token, headers, body, trailers }: Sent = {},
 ): Promise<Answer> {
   const all = { ...(token !== undefined && { cookie: `__Host-session=${token}` }), ...headers };
-  const sent = request({ host: "127.0.0.1", port, path, method, headers: all, agent: false });
+  const sent = request({ host, port, path, method, headers: all, agent: false });
   if (trailers !== undefined) sent.addTrailers(trailers);
   const [response] = (await once(sent.end(body), "response")) as [IncomingMessage];
   const received = await text(response);

@@ -1,0 +1,70 @@
+import { execFileSync } from "node:child_process";
+import type { RequestListener } from "node:http";
+
+import { onTestFinished } from "vitest";
+
+import { ROOT } from "../../fixtures/child.js";
+import { type ProxyName, startProxy } from "../../fixtures/proxies/start-proxy.js";
+import { startWorld, type World } from "../edge/world.js";
+import { ownServer } from "./site.js";
+
+export const RULES = {
+  public: { session: "optional" },
+  user: { audience: "shop" },
+  payment: { min_aal: 2 },
+};
+
+/** An edge in this process, a proxy and a service. All end with the test. */
+export interface Deployment extends World {
+  /** The proxy's port. */
+  readonly port: number;
+}
+
+interface DeploymentOptions {
+  /** The keys of the edge's file. */
+  readonly keys?: object;
+  /** Changes the proxy's sample file. */
+  readonly edit?: (sample: string) => string;
+  /** By default, the service responds with the request's headers. */
+  readonly service?: RequestListener;
+}
+
+export async function deploy(
+  name: ProxyName,
+  { keys, edit = String, service = echo }: DeploymentOptions,
+): Promise<Deployment> {
+  const any = { host: "127.0.0.1", port: 0 };
+  const listen = { http: any, grpc: any, metrics: any };
+  const world = await startWorld({ rules: RULES, ...keys }, { listen });
+  const { http = "", grpc = "" } = world.edge.addresses;
+  function defer(cleanUp: () => unknown): void {
+    onTestFinished(async () => {
+      await cleanUp();
+    });
+  }
+  const { port } = await startProxy({ folder: world.folder, defer }, name, {
+    http: Number(http.split(":")[1]),
+    grpc: Number(grpc.split(":")[1]),
+    service: await ownServer(service),
+    edit,
+  });
+  return { ...world, port };
+}
+
+/** Responds with the request's headers. Repeated headers are joined with a line break. */
+export function echo(...[{ headersDistinct }, response]: Parameters<RequestListener>): void {
+  const headers = Object.entries(headersDistinct).map(([name, all]) => [name, all?.join("\n")]);
+  response.end(JSON.stringify(Object.fromEntries(headers)));
+}
+
+/** Returns a proxy's sample file from the last release. */
+export function releasedSample(name: ProxyName): string {
+  const file = {
+    nginx: "nginx.conf",
+    Caddy: "Caddyfile",
+    Envoy: "envoy.yaml",
+    Traefik: "traefik.yaml",
+  };
+  const args = ["show", `ae8e04c9:server/edge/${file[name]}`];
+  return execFileSync("git", args, { cwd: ROOT, encoding: "utf8" });
+}
