@@ -134,6 +134,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "transport/certificate-files.ts": [["Size of a PEM file", 1_048_576, "bytes"]],
   "edge/http-api.ts": [["Body of a validation request to the edge", 16_384, "bytes"]],
   "base/http-body.ts": [["Any HTTP request body", 1_048_576, "bytes"]],
+  "edge/login-redirect.ts": [["Length of a login redirect with a return path", 2048]],
   "edge/listeners.ts": [["Connections to the edge", 10_000]],
   "edge/settings.ts": [["Size of a key or secret file of the edge", 4096, "bytes"]],
   "telemetry/metrics-server.ts": [["Connections to the metrics endpoint", 16]],

@@ -66,14 +66,14 @@ it("the manual's TypeScript fragments compile", () => {
 describe("the manual's configuration files", () => {
   const files = blocksIn("yaml")
     // These are fragments for Kubernetes and Prometheus.
-    .filter(({ code }) => !/^(?:command:|- alert:)/.test(code))
+    .filter(({ code }) => !/^(?:command:|- alert:|# Ingress|# Istio)/.test(code))
     .map(({ place, code }) => ({
       place,
       code: code.replaceAll(/(?<="sha256:)[^"]+/g, "a".repeat(64)),
     }));
 
   it.for(files)("are valid: $place", ({ place, code }) => {
-    const isEdge = place.startsWith("docs/operations/edge.md");
+    const isEdge = place.startsWith("docs/operations/edge");
 
     expect(isEdge ? parseYaml(code, edgeSchema) : parseConfigurationFile(code)).not.toEqual({});
   });
