@@ -26,6 +26,8 @@ it.each([
   ["revoke_scope.lua", "store/memory/partition/cutoff-table.ts", 1000],
   ["lib/log.lua", "store/memory/partition/memory-log.ts", 16],
   ["lib/log.lua", "store/redis/link/keys.ts", 1], // The schema version.
+  ["lib/log_ageing.lua", "store/revocation-log.ts", 1000],
+  ["lib/log_ageing.lua", "store/revocation-log.ts", 4000],
   ["lib/rotation.lua", "session/rules/rotation.ts", 4],
   ["lib/session_limit.lua", "session/rules/session-limit.ts", 10],
   ["lib/settling.lua", "store/memory/settle-sessions.ts", 25],

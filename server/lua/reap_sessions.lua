@@ -1,10 +1,11 @@
 #!lua flags=allow-oom
 -- reap_sessions: writes the ends of sessions, deletes records whose retention is over, and
--- cutoffs that cover nothing any more.
+-- cutoffs that cover nothing any more. It also ages the audit trails and the revocation log.
 --
 -- KEYS[1]  head
--- ARGV[1]  JSON: limit, the most sessions to look at and the most entries of each audit trail;
---          audit_retention, how long those are kept, in ms; audit_max, how many
+-- ARGV[1]  JSON: limit, the most sessions to look at; audit_limit, the most entries to delete of
+--          each audit trail; audit_retention, how long those are kept, in ms; audit_max, how many;
+--          log_retention, how long the events of the log are kept, in ms
 --
 -- Returns the number of sessions it looked at, or of entries if those are more.
 --
@@ -31,6 +32,7 @@ local command = cjson.decode(ARGV[1])
 -- @include lib/legacy_trail.lua
 -- @include lib/audit.lua
 -- @include lib/expiry.lua
+-- @include lib/log_ageing.lua
 
 local queue = prefix .. 'x'
 
@@ -87,11 +89,17 @@ local function expire_entries(trail)
   local key = trail_key(trail)
   expire_legacy(trail, command.audit_retention)
   local oldest_kept = text(math.max(0, (now - command.audit_retention) * PLACES_PER_MS))
-  local entries = redis.call('ZRANGE', key, 0, '(' .. oldest_kept, 'BYSCORE', 'LIMIT', 0, command.limit)
+  local entries = redis.call('ZRANGE', key, 0, '(' .. oldest_kept, 'BYSCORE', 'LIMIT', 0, command.audit_limit)
   local exported = #entries > 0 and redis.call('HGET', head_key, 'exported:' .. trail)
   for _, entry in ipairs(entries) do
     local fields = fields_of(entry)
     drop_oldest(trail, exported, share_of(fields.caller or '', fields.tenant or ''))
+    -- An entry that its owner does not list would otherwise hold up all later ones.
+    redis.call('ZREM', key, entry)
+  end
+  if #entries > 0 and redis.call('ZCARD', key) == 0 then
+    -- Lets the doctor distinguish a trail that has aged out from one that was deleted.
+    redis.call('HSET', head_key, 'aged:' .. trail, oldest_kept)
   end
   return #entries
 end
@@ -127,6 +135,7 @@ if scanned[1] ~= cursor then
   redis.call('HSET', head_key, 'scan', scanned[1])
 end
 local expired = math.max(expire_entries('audit'), expire_entries('denied'), expire_entries('expired'))
+age_log(command.log_retention)
 if #members > 0 then
   redis.call('HSET', head_key, 'now', text(now))
 end

@@ -1,6 +1,7 @@
 import { describe } from "vitest";
 
 import type { ContractOptions, CreateHarness } from "../../fixtures/store-harness.js";
+import { describeLogAgeing } from "./cases/age-log.js";
 import { describeLog } from "./cases/pull-revocations.js";
 import { contractCases } from "./world.js";
 
@@ -12,5 +13,6 @@ export function describeRevocationLog(
 ): void {
   describe(`the revocation log: ${name}`, () => {
     describeLog(contractCases(createHarness, options));
+    describeLogAgeing(contractCases(createHarness, options));
   });
 }

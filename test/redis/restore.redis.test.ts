@@ -10,8 +10,8 @@ import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
 import { ManualClock } from "../../fixtures/manual-clock.js";
 import { createRedisHarness, type RedisHarness } from "../../fixtures/redis-harness.js";
-import { World } from "../contract/world.js";
-import { dump } from "../support/redis-dump.js";
+import { PARTITION, World } from "../contract/world.js";
+import { dump, loseSince } from "../support/redis-dump.js";
 
 const url = inject("redisUrl");
 const DAY_MS = 86_400_000;
@@ -53,6 +53,27 @@ describe("applying journals", () => {
     });
 
     expect(await dump(redis, namespace)).toEqual(before);
+  });
+
+  it("applies only the lost event to a backup whose log has aged out", async () => {
+    const harness = await createRedisHarness(url, { journalPath: folder, logRetentionMs: 1_000 });
+    harnesses.push(harness);
+    const world = await World.join(harness);
+    const [aged, lost] = [await world.create(), await world.create()];
+    await world.revoke(aged);
+    await world.store.sessions.reap(PARTITION, 1);
+    await harness.setNow(PARTITION, Date.now() + 10_000);
+    await world.store.sessions.reap(PARTITION, 1);
+    expect((await world.store.log.pull(PARTITION, world.start, 1)).verdict).toBe("too-old");
+    const backup = await dump(harness.redis, harness.namespace);
+    await world.revoke(lost);
+    await harness.store.close();
+    await loseSince(harness, backup);
+
+    const options = { url, namespace: harness.namespace, maxStalenessMs: 3_000 };
+    const restored = await applyJournals({ ...options, logRetention: 10_000 }, [folder]);
+
+    expect(restored.revocations).toBe(1);
   });
 
   it("ignores a loss that is older than any session", async () => {

@@ -1,9 +1,11 @@
+import { AGEING_MARGIN_MS } from "#server/store/reaping.js";
 import { ResetReason, type Revision, SyncRevocationsRequest } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { eventually } from "../../fixtures/eventually.js";
 import { SEED } from "../../fixtures/seed.js";
 import { pick, seededRandom } from "../../fixtures/seeded-random.js";
+import { ShiftedClock } from "../support/shifted-clock.js";
 import { StrictReader } from "../unit/server/watch/strict-reader.js";
 import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
 
@@ -336,4 +338,38 @@ describe("any request", () => {
       sequence: pick(random, [0n, 1n, head.sequence, 9_999n, 2n ** 53n - 1n, 2n ** 63n]),
     }));
   }
+});
+
+describe("a log that has aged out", () => {
+  it("resets only the watchers and Syncs that are behind, and sends them no aged event", async () => {
+    const clock = new ShiftedClock();
+    await server.close();
+    server = await startWatchAuthority({
+      clock: {
+        wallMs: clock.wallMs,
+        setTimer: clock.setTimer,
+        monotonicMs: () => performance.now(),
+      },
+      limits: { logRetentionMs: 60_000 },
+    });
+    deploymentId = await server.store.deploymentId();
+    const start = await headOf(2);
+    await server.revoke(2);
+    const head = await headOf(2);
+
+    clock.shiftMs = 60_000 + AGEING_MARGIN_MS;
+    await server.store.sessions.reap(2, 1);
+
+    const late = await server.sync({ position: [start], deploymentId });
+    expect(late).toMatchObject({ events: [], resets: [{ reason: ResetReason.TOO_OLD }] });
+    expect((await server.sync({ position: [head], deploymentId })).resets).toEqual([]);
+    const [atStart, atHead] = [await opened([start]), await opened([head])];
+    await eventually(() => atStart.kinds().includes("reset"));
+    const last = await server.revoke(2);
+    for (const watch of [atStart, atHead]) {
+      await eventually(() => watch.eventIds().length > 0);
+      expect(watch.eventIds()).toEqual([last]);
+    }
+    expect(atHead.kinds()).not.toContain("reset");
+  });
 });

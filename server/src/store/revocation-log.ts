@@ -21,6 +21,18 @@ export const PULL_MAX = 1_000;
 /** The default time that the log keeps an event, in ms. */
 export const LOG_RETENTION_MS = 30 * 24 * 3_600_000;
 
+/**
+ * The log is aged once its oldest event is overdue by this many ms, so that one step deletes many
+ * events. It is part of `AGEING_MARGIN_MS`.
+ */
+export const AGEING_DELAY_MS = 4_000;
+
+/**
+ * The maximum number of events that remain after the log has been aged. Redis writes them again in
+ * one step (`lua/lib/log_ageing.lua`). It equals the minimum of `log_events`.
+ */
+export const AGEING_KEEPS_MAX = 1_000;
+
 /** The result of a pull, which is one read of a partition's revocation log. */
 export interface PullResult {
   /** The newest revision of the log, read atomically with the events. */

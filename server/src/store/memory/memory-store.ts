@@ -10,7 +10,7 @@ import { createInSteps } from "../create-in-steps.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
 import { NotificationListeners } from "../notification-listeners.js";
 import type { Replication } from "../replication.js";
-import type { RevocationLog } from "../revocation-log.js";
+import { LOG_RETENTION_MS, type RevocationLog } from "../revocation-log.js";
 import { RevocationSweeper } from "../revocation-sweeper.js";
 import type { SessionStore } from "../session-store.js";
 import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
@@ -131,9 +131,10 @@ class ProcessStore implements MemoryStore {
       reapIntervalMs: 1_000,
       auditLength: AUDIT_LENGTH,
       auditRetentionMs: AUDIT_RETENTION_MS,
+      logRetentionMs: LOG_RETENTION_MS,
       ...options,
     };
-    const { clock, logRetention, requestsMax, maxStalenessMs } = this.#options;
+    const { clock, logRetention, logRetentionMs, requestsMax, maxStalenessMs } = this.#options;
     this.#partitions = Array.from(
       { length: PARTITION_COUNT },
       (_, partition) =>
@@ -142,6 +143,7 @@ class ProcessStore implements MemoryStore {
           clock,
           leaseMaxMs: maxStalenessMs,
           logRetention,
+          logRetentionMs,
           requestsMax,
           audit: { length: this.#options.auditLength, retentionMs: this.#options.auditRetentionMs },
           onAppend: (changed) => {
@@ -357,6 +359,8 @@ class ProcessStore implements MemoryStore {
     this.#reapTimer = clock.setTimer(reapIntervalMs * (1 + jitter), () => {
       for (const partition of this.#partitions) {
         reapSessions(partition, REAP_BATCH);
+        // Entries can become due faster than one batch per round, and dropping them is cheap.
+        partition.audit.trim(partition.now(), AUDIT_LENGTH);
       }
       this.#scheduleReap();
     });

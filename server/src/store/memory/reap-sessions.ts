@@ -25,6 +25,7 @@ export function reapSessions(partition: MemoryPartition, limit: number): number 
   partition.providerLogins.forgetExpired(nowMs, limit);
   partition.providerLogouts.forgetExpired(nowMs, limit);
   const expired = partition.audit.trim(nowMs, limit);
+  partition.log.age(nowMs);
   partition.cutoffs.dropSetBefore(nowMs - partition.lifeMaxMs);
   return Math.max(looked, expired);
 }

@@ -9,7 +9,7 @@ import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trai
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
 import { reapRound } from "../reaping.js";
 import type { Replication } from "../replication.js";
-import type { RevocationLog } from "../revocation-log.js";
+import { LOG_RETENTION_MS, type RevocationLog } from "../revocation-log.js";
 import { RevocationSweeper } from "../revocation-sweeper.js";
 import type { SessionStore } from "../session-store.js";
 import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
@@ -41,7 +41,7 @@ import { measurePartitions } from "./measure-partition.js";
 import { exportAudit, readAudit } from "./read-audit.js";
 import { readSession } from "./read-session.js";
 import { readStatistics } from "./read-statistics.js";
-import { reapSessions } from "./reap-sessions.js";
+import { catchUpOnAudit, reapSessions, type Retentions } from "./reap-sessions.js";
 import { RedisLog } from "./redis-log.js";
 import { replaceSession } from "./replace-session.js";
 import { revokeDevice } from "./revoke-device.js";
@@ -294,7 +294,6 @@ class RedisStore implements Store {
   #createSessions(): SessionStore {
     const { calls: link, revocations } = this.#connections;
     const log = this.#log;
-    const { auditRetentionMs = AUDIT_RETENTION_MS } = this.#options;
     return {
       create: (command, isAwaited) => createSession(link, command, isAwaited),
       validate: createValidate(link),
@@ -326,8 +325,15 @@ class RedisStore implements Store {
       },
       revokeDevice: (command) => revokeDevice(link, command),
       settle: (partition, pauseMs) => settleSessions(link, partition, pauseMs),
-      reap: (partition, limit) => reapSessions(link, partition, { limit, auditRetentionMs }),
+      reap: (partition, limit) =>
+        reapSessions(link, partition, { ...this.#retentions(), limit, auditLimit: limit }),
     };
+  }
+
+  #retentions(): Retentions {
+    const { auditRetentionMs = AUDIT_RETENTION_MS, logRetentionMs = LOG_RETENTION_MS } =
+      this.#options;
+    return { auditRetentionMs, logRetentionMs };
   }
 
   /**
@@ -375,7 +381,13 @@ class RedisStore implements Store {
     await this.#connections.prepare();
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       // A failure in one partition, such as a moving slot, must not stop the reaping of the others.
-      await reapRound(this.sessions, partition).catch(ignore);
+      await this.#reapPartition(partition).catch(ignore);
+    }
+  }
+
+  async #reapPartition(partition: number): Promise<void> {
+    if (await reapRound(this.sessions, partition)) {
+      await catchUpOnAudit(this.#connections.calls, partition, this.#retentions());
     }
   }
 }

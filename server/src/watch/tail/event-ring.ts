@@ -3,6 +3,8 @@ import { compareRevisions, type Revision } from "../../session/revision.js";
 /** An encoded event, with the fields that filters need. */
 export interface RingEntry {
   readonly revision: Revision;
+  /** The time of the event, by the store's clock. */
+  readonly atMs: number;
   /** Undefined if the event applies to every tenant. */
   readonly tenantId: string | undefined;
   /** The event, encoded by `WatchCodec.encodeEvent`. */
@@ -67,6 +69,19 @@ export class EventRing {
     if (oldest > this.#start.sequence) {
       this.#start = { ...this.#start, sequence: oldest };
     }
+  }
+
+  /** Evicts the events up to the time `dueMs`. Returns true if there were any. */
+  age(dueMs: number): boolean {
+    const { size } = this;
+    while (this.size > 0) {
+      const slot = (this.#start.sequence + 1) % this.#slots.length;
+      const oldest = this.#slots[slot];
+      if (oldest === undefined || oldest.atMs > dueMs) break;
+      this.#slots[slot] = undefined;
+      this.#start = oldest.revision;
+    }
+    return this.size < size;
   }
 
   /** Empties the buffer and restarts it at `at`. */

@@ -78,6 +78,13 @@ export class LogReader {
     return await page;
   }
 
+  /** Drops the cached pages that have an event up to the time `dueMs`. Returns true if any had. */
+  age(dueMs: number): boolean {
+    const { length } = this.#pages;
+    this.#pages = this.#pages.filter(({ entries }) => (entries[0]?.atMs ?? Infinity) > dueMs);
+    return this.#pages.length < length;
+  }
+
   /** Empties the page cache. */
   clear(): void {
     this.#pages = [];

@@ -58,9 +58,9 @@ export interface TailCounters {
 export class PartitionTail {
   readonly partition: number;
   readonly #environment: TailEnvironment;
-  readonly #frames: FrameCache;
   readonly #reader: LogReader;
   readonly #puller: Puller;
+  #frames = new FrameCache();
   #ring: EventRing | undefined;
   #logHead: Revision | undefined;
   #pulledAtMs = -Infinity;
@@ -68,7 +68,6 @@ export class PartitionTail {
   constructor(partition: number, environment: TailEnvironment) {
     this.partition = partition;
     this.#environment = environment;
-    this.#frames = new FrameCache();
     this.#reader = new LogReader(partition, {
       log: environment.log,
       toEntry: (event) => this.#toEntry(event),
@@ -175,6 +174,7 @@ export class PartitionTail {
           "was already read",
       );
     }
+    this.#age();
     const before = this.#ring?.head;
     const ring = this.#extend(result);
     this.#logHead = result.head;
@@ -183,6 +183,17 @@ export class PartitionTail {
       this.#environment.onUpdate();
     }
     return { head: result.head, hasMore: compareRevisions(ring.head, result.head) < 0 };
+  }
+
+  /**
+   * Forgets events that are older than the log's retention, so that no client is sent a name that
+   * the store has deleted. A wrong clock is harmless, because the store then decides.
+   */
+  #age(): void {
+    const { clock, options } = this.#environment;
+    const dueMs = clock.wallMs() - options.logRetentionMs;
+    const hasAgedPages = this.#reader.age(dueMs);
+    if (this.#ring?.age(dueMs) === true || hasAgedPages) this.#frames = new FrameCache();
   }
 
   #extend(result: PullResult): EventRing {
@@ -211,6 +222,7 @@ export class PartitionTail {
     this.#environment.counters.eventsEncoded += 1;
     return {
       revision: event.revision,
+      atMs: event.atMs,
       tenantId: event.tenantId === "" ? undefined : event.tenantId,
       bytes: this.#environment.codec.encodeEvent(event),
     };

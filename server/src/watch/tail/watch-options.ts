@@ -10,6 +10,12 @@ export interface WatchOptions {
    */
   readonly ringCapacity: number;
   /**
+   * The age at which an event leaves the buffers in memory, in ms, as it leaves the store.
+   *
+   * @default Infinity
+   */
+  readonly logRetentionMs: number;
+  /**
    * How often every partition's log is polled, in ms. This bounds the delivery delay if all Pub/Sub
    * notifications are lost.
    *
@@ -69,6 +75,7 @@ export function resolveWatchOptions(
 ): WatchOptions {
   return {
     ringCapacity: 4096,
+    logRetentionMs: Infinity,
     pullIntervalMs: 100,
     syncPullSpacingMs: 20,
     streamsPerTurnMin: 32,

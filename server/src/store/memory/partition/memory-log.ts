@@ -1,7 +1,12 @@
 import type { RevocationEvent } from "../../../session/event.js";
 import { compareRevisions, type Revision } from "../../../session/revision.js";
 import { decideResume, type Fork } from "../../../session/rules/resume.js";
-import { PULL_MAX, type PullResult } from "../../revocation-log.js";
+import {
+  AGEING_DELAY_MS,
+  AGEING_KEEPS_MAX,
+  PULL_MAX,
+  type PullResult,
+} from "../../revocation-log.js";
 
 /**
  * The maximum number of remembered forks (changes of generation). Positions in older generations
@@ -12,21 +17,27 @@ const FORKS_MAX = 16;
 /** An event that has no revision yet. If `cutoff` is true, its revision also becomes its cutoff. */
 export type NewEvent = Omit<RevocationEvent, "revision" | "cutoff"> & { readonly cutoff: boolean };
 
+/** The maximum number of events in a log, and their maximum age in ms. */
+interface LogLimits {
+  readonly logRetention: number;
+  readonly logRetentionMs: number;
+}
+
 /**
  * The revocation log of one partition. Its length is bounded, its sequence numbers have no gaps,
  * and readers can resume across generations.
  */
 export class MemoryLog {
   readonly #partition: number;
-  readonly #retention: number;
+  readonly #limits: LogLimits;
   readonly #events: RevocationEvent[] = [];
   readonly #forks: Fork[] = [];
   #head: Revision;
   #trimmedThrough: Revision;
 
-  constructor(start: Revision, retention: number) {
+  constructor(start: Revision, limits: LogLimits) {
     this.#partition = start.partition;
-    this.#retention = retention;
+    this.#limits = limits;
     this.#head = start;
     this.#trimmedThrough = start;
   }
@@ -46,10 +57,19 @@ export class MemoryLog {
     const revision = { ...this.#head, sequence: this.#head.sequence + 1 };
     this.#head = revision;
     this.#events.push({ ...event, revision, cutoff: cutoff ? revision : undefined });
-    if (this.#events.length > this.#retention) {
+    if (this.#events.length > this.#limits.logRetention) {
       this.#trimmedThrough = this.#events.shift()?.revision ?? this.#trimmedThrough;
     }
     return revision;
+  }
+
+  /** Drops the events that are older than the retention period, by the same rules as Redis. */
+  age(nowMs: number): void {
+    const dueMs = nowMs - this.#limits.logRetentionMs;
+    if ((this.#events[0]?.atMs ?? Infinity) + AGEING_DELAY_MS > dueMs) return;
+    const due = this.#events.findLastIndex(({ atMs }) => atMs <= dueMs) + 1;
+    const dropped = this.#events.splice(0, Math.max(due, this.size - AGEING_KEEPS_MAX));
+    this.#trimmedThrough = dropped.at(-1)?.revision ?? this.#trimmedThrough;
   }
 
   /**

@@ -32,6 +32,7 @@ interface PartitionOptions {
   readonly clock: Clock;
   readonly leaseMaxMs: number;
   readonly logRetention: number;
+  readonly logRetentionMs: number;
   readonly requestsMax: number;
   readonly audit: AuditLimits;
   /** Called after every append. */
@@ -109,7 +110,7 @@ export class MemoryPartition {
     this.#onAppend = options.onAppend;
     const generation = Math.floor(clock.wallMs() * 1_000);
     this.audit = new MemoryAudit(options.audit);
-    this.log = new MemoryLog({ partition, generation, sequence: 0 }, options.logRetention);
+    this.log = new MemoryLog({ partition, generation, sequence: 0 }, options);
   }
 
   /** Reads the partition's time: the wall clock, except that it never goes back (R6). */

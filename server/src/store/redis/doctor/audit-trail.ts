@@ -7,7 +7,10 @@ import { type ChainedEntry, findChainBreak } from "./audit-chain.js";
 import { type Finding, ok, refuse } from "./finding.js";
 import { inspectLegacyChain } from "./legacy-audit-chain.js";
 
-/** The smallest allowed value of `audit_retention`. */
+/**
+ * The shortest `audit_retention` of the releases that do not record `aged:<trail>` when they delete
+ * a trail's last entry.
+ */
 const AUDIT_RETENTION_MS_MIN = 3_600_000;
 /** The number of audit offsets per millisecond. It must match `lua/lib/trail.lua`. */
 const OFFSETS_PER_MS = 1_024;
@@ -39,9 +42,10 @@ export async function inspectAuditTrail(
       const head = keys.head(partition);
       const key = head.replace(/head$/, `a:${stream}`);
       const newest = await client.hget(head, `newest:${stream}`);
-      const missing = (await isGone(client, key, { newest, nowMs: clock.wallMs() }))
-        ? newest
-        : await findMissingEnd(client, key);
+      const isDeleted =
+        (await isGone(client, key, { newest, nowMs: clock.wallMs() })) &&
+        Number(await client.hget(head, `aged:${stream}`)) <= Number(newest);
+      const missing = isDeleted ? newest : await findMissingEnd(client, key);
       const chain = await readChain(client, key);
       entries += chain.length;
       const place = missing ?? findChainBreak(chain)?.place;

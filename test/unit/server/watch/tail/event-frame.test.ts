@@ -7,6 +7,7 @@ import { describe, expect, it } from "vitest";
 function entries(count: number, bytes: number): RingEntry[] {
   return Array.from({ length: count }, (_, index) => ({
     revision: { partition: 0, generation: 1, sequence: index + 1 },
+    atMs: 0,
     tenantId: index % 2 === 0 ? "even" : "odd",
     bytes: new Uint8Array(bytes),
   }));

@@ -7,7 +7,12 @@ function at(sequence: number, generation = 7): Revision {
 }
 
 function entry(sequence: number, generation = 7): RingEntry {
-  return { revision: at(sequence, generation), tenantId: "acme", bytes: new Uint8Array() };
+  return {
+    revision: at(sequence, generation),
+    atMs: sequence,
+    tenantId: "acme",
+    bytes: new Uint8Array(),
+  };
 }
 
 function filled(capacity: number, count: number): EventRing {

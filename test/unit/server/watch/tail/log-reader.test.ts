@@ -13,7 +13,7 @@ function at(sequence: number, generation = FIRST_GENERATION): Revision {
 }
 
 function entry(revision: Revision): RingEntry {
-  return { revision, tenantId: "acme", bytes: new Uint8Array() };
+  return { revision, atMs: 0, tenantId: "acme", bytes: new Uint8Array() };
 }
 
 function readerOf(log: RevocationLog): LogReader {
