@@ -237,6 +237,7 @@ function buildWatch(
       watchAgeMaxMs: WATCH_AGE_MAX_MS,
       watchersMax: limits.watchersMax,
       ringCapacity: limits.watchRingEvents,
+      logRetentionMs: limits.logRetentionMs,
       ...overrides,
       maxStalenessMs,
     }),
