@@ -193,7 +193,7 @@ tests:
                 Fix the outage, then list the revocations of that time with coatcheck audit.
               runbook: docs/operations/runbook.md#coatcheckstaleanswers
 
-  - name: "CoatcheckLogWindowShort: 100 s, then 10 s, beside an empty log"
+  - name: "CoatcheckLogWindowShort: 100 s, then 10 s, beside an empty and an aged log"
     interval: 1m
     input_series:
       - series: coatcheck_log_window_events{job="coatcheck", instance="a", partition="3"}
@@ -204,6 +204,10 @@ tests:
         values: 0x20
       - series: coatcheck_log_head_sequence{job="coatcheck", instance="a", partition="4"}
         values: 0x20
+      - series: coatcheck_log_window_events{job="coatcheck", instance="a", partition="5"}
+        values: 2x20
+      - series: coatcheck_log_head_sequence{job="coatcheck", instance="a", partition="5"}
+        values: 0+60x20
     alert_rule_test:
       - { alertname: CoatcheckLogWindowShort, eval_time: 10m, exp_alerts: [] }
       - alertname: CoatcheckLogWindowShort

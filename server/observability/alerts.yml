@@ -97,9 +97,10 @@ groups:
             the outage, then list the revocations of that time with coatcheck audit.
           runbook: docs/operations/runbook.md#coatcheckstaleanswers
 
+      # log_events is at least 1000, so a shorter log is new or has aged out.
       - alert: CoatcheckLogWindowShort
         expr: >-
-          max by (job, partition) (coatcheck_log_window_events)
+          max by (job, partition) (coatcheck_log_window_events >= 1000)
           / max by (job, partition) (rate(coatcheck_log_head_sequence[5m])) < 60
         for: 5m
         labels: { severity: warning }
