@@ -58,6 +58,22 @@ async function find(request: Partial<FindSessionsRequest> = {}): Promise<string[
 describe("FindSessions", () => {
   const device = { id: "kiosk", name: "Kiosk", ipAddress: "192.0.2.9", userAgent: "" };
 
+  it("finds a subject's sessions, ended ones too, with or without a tenant", async () => {
+    const subject = `user-${randomUUID()}`;
+    const [live, ended] = [await create({ subject }), await create({ subject })];
+    const elsewhere = await create({ subject, tenantId: `other-${tenantId}` });
+    await create({ subject: `${subject}2`, attributes: new Map([["a", subject]]) });
+    await api.revoke({ target: { $case: "sessionId", value: ended.sessionId } });
+
+    expect(await find({ subject })).toEqual([live.sessionId, ended.sessionId].sort());
+    expect(await find({ subject, state: SessionState.ACTIVE, tenantId: "" })).toEqual(
+      [live.sessionId, elsewhere.sessionId].sort(),
+    );
+    expect(await find({ subject, pageSize: 1 })).toHaveLength(2);
+    expect((await api.find({ tenantId, subject, pageSize: 1 })).partitionsLeft).toBeLessThan(2);
+    expect((await failure(api.find({ subject: "x".repeat(5000) }))).code).toBe("INVALID_ARGUMENT");
+  });
+
   it("finds sessions by each fact that is known of them", async () => {
     const tv = await create({ clientId: "tv", subject: "" });
     const kiosk = await create({ device, subject: "bob" });

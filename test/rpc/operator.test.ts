@@ -87,6 +87,35 @@ describe("coatcheck sessions", () => {
     expect(table.stdout).not.toContain(ended);
   });
 
+  it("shows the browser, address and last activity of each session", async () => {
+    const phone =
+      "Mozilla/5.0 (iPhone; CPU iPhone OS 17_4 like Mac OS X) AppleWebKit/605.1.15 " +
+      "(KHTML, like Gecko) Version/17.4 Mobile/15E148 Safari/604.1";
+    const created = { tenantId, subject: "alice" };
+    const seen = { id: "", name: "", ipAddress: "203.0.113.7", userAgent: phone };
+    const { session } = await api.create({ ...created, device: seen });
+    await api.create({ ...created, device: { ...seen, userAgent: `\u001b[2J${"x".repeat(500)}` } });
+    await create("bob");
+
+    const [list, found, got] = await Promise.all([
+      coatcheck("sessions", "list", tenantId, "alice"),
+      coatcheck("sessions", "find", "--tenant", tenantId, "--subject", "alice"),
+      json("sessions", "get", session?.sessionId ?? ""),
+    ]);
+
+    for (const { stdout } of [list, found]) {
+      expect(stdout).toMatch(/^SESSION_ID +BROWSER +LAST_SEEN_AT +IP_ADDRESS +CREATED_AT\b/);
+      expect(stdout).toMatch(/Safari 17 on iOS \(mobile\) +[\d-]+ [\d:]+Z +203\.0\.113\.7/);
+      expect(stdout).toContain(`\u00b7[2J${"x".repeat(35)}… `);
+      expect(stdout.trimEnd().split("\n")).toHaveLength(3);
+    }
+    expect(got).toMatchObject({
+      browser: "Safari 17 on iOS (mobile)",
+      user_agent: phone,
+      ip_address: "203.0.113.7",
+    });
+  });
+
   it("replaces terminal control characters in session data before printing it (S-45)", async () => {
     const { session } = await api.create({ tenantId, device: device("\u001b[2Jphone\r\n") });
 

@@ -11,6 +11,7 @@ import { Device, Session } from "@coatcheck/proto";
 
 /** The field values to search for. An empty string matches any value. */
 interface SearchFilter {
+  readonly subject?: string;
   readonly clientId: string;
   readonly deviceId: string;
   readonly ipAddress: string;
@@ -18,8 +19,10 @@ interface SearchFilter {
 }
 
 /** Returns the byte sequences that the stored data of every matching session contains. */
-export function encodeFilter({ clientId, deviceId, ipAddress, origin }: SearchFilter): Buffer[] {
+export function encodeFilter(asked: SearchFilter): Buffer[] {
+  const { subject = "", clientId, deviceId, ipAddress, origin } = asked;
   return [
+    Session.encode(Session.create({ subject })),
     Session.encode(Session.create({ clientId })),
     Session.encode(Session.create({ origin })),
     Device.encode(Device.create({ id: deviceId })),
@@ -31,8 +34,10 @@ export function encodeFilter({ clientId, deviceId, ipAddress, origin }: SearchFi
 }
 
 /** True if the session matches every non-empty field of the filter. */
-export function matchesFilter({ clientId, device, origin }: Session, asked: SearchFilter): boolean {
+export function matchesFilter(session: Session, asked: SearchFilter): boolean {
+  const { subject, clientId, device, origin } = session;
   return [
+    [asked.subject ?? "", subject],
     [asked.clientId, clientId],
     [asked.deviceId, device?.id],
     [asked.ipAddress, device?.ipAddress],

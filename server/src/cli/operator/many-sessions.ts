@@ -10,6 +10,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { systemClock } from "../../base/clock.js";
 import { millisToTimestamp } from "../../codec/convert.js";
+import { matchesFilter } from "../../codec/search-filter.js";
 import { parseCount } from "./audit.js";
 import { runBulk, showProgress } from "./bulk.js";
 import { call } from "./connection.js";
@@ -21,6 +22,7 @@ import { readSessionIds } from "./session-list.js";
 import {
   causeFields,
   type CauseOptions,
+  DETAIL_COLUMNS,
   inAnySpelling,
   viewReach,
   viewSession,
@@ -36,6 +38,7 @@ import {
 
 interface FindOptions {
   readonly tenant: string;
+  readonly subject: string;
   readonly client: string;
   readonly device: string;
   readonly address: string;
@@ -91,6 +94,12 @@ function addFind(sessions: Command, run: Runner): void {
     .command("find")
     .description("search for sessions that match all given filters; scans every stored session")
     .option("--tenant <tenant>", "include only sessions of this tenant", parseName, "")
+    .option(
+      "--subject <subject>",
+      "include only sessions of this subject (user); much faster with --tenant",
+      parseName,
+      "",
+    )
     .option("--client <client-id>", "include only sessions with this client id", parseName, "")
     .option("--device <device-id>", "include only sessions with this device id", parseName, "")
     .option(
@@ -240,6 +249,7 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
   do {
     const request = FindSessionsRequest.create({
       tenantId: options.tenant,
+      subject: options.subject,
       clientId: options.client,
       deviceId: options.device,
       ipAddress: options.address,
@@ -250,7 +260,10 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
       pageToken,
     });
     const page = await call(connection, search, request);
-    for (const session of page.sessions) found.set(session.sessionId, session);
+    // An authority of an earlier release ignores the subject, and returns everybody's sessions.
+    for (const session of page.sessions.filter((each) => matchesFilter(each, request))) {
+      found.set(session.sessionId, session);
+    }
     pageToken = page.nextPageToken;
     showProgress(
       `${found.size} sessions found, ${page.partitionsLeft} of 16 partitions left to search`,
@@ -260,7 +273,8 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
   if (options.ids === true) {
     for (const sessionId of found.keys()) print.line({ session_id: sessionId }, sessionId);
   } else {
-    print.list(columnsOf(options), [...found.values()].map(viewSession));
+    const details = DETAIL_COLUMNS.filter((name) => name !== "client_id" || options.client === "");
+    print.list(columnsOf(options), [...found.values()].map(viewSession), [...details, "origin"]);
   }
   if (pageToken !== "") {
     process.stderr.write(
@@ -270,16 +284,12 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
 }
 
 /** Omits the columns that a filter fixes, because they would be the same in every row. */
-function columnsOf({ tenant, client, state }: FindOptions): readonly string[] {
+function columnsOf({ tenant, subject, state }: FindOptions): readonly string[] {
   return [
     "session_id",
     ...(tenant === "" ? ["tenant_id"] : []),
-    "subject",
-    ...(client === "" ? ["client_id"] : []),
-    "device",
-    "origin",
+    ...(subject === "" ? ["subject"] : []),
     ...(state === "active" ? [] : ["state"]),
-    "created_at",
   ];
 }
 

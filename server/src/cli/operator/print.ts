@@ -11,8 +11,11 @@ type Cell = string | number | boolean | readonly string[] | undefined;
 
 /** Prints the output of a command. */
 export interface Printer {
-  /** Prints a list as a table or a JSON array. */
-  list(columns: readonly string[], rows: readonly Row[]): void;
+  /**
+   * Prints a list as a table or a JSON array. `details` are further columns, the most useful first.
+   * A table shortens their long values, and omits those that are empty or do not fit the terminal.
+   */
+  list(columns: readonly string[], rows: readonly Row[], details?: readonly string[]): void;
   /** Prints a single record as a two-column table or a JSON object. */
   one(row: Row): void;
   /** Prints one item of a stream as a line of text or a line of JSON. */
@@ -61,21 +64,19 @@ const jsonPrinter: Printer = {
 };
 
 const tablePrinter: Printer = {
-  list: (columns, rows) => {
+  list: (columns, rows, details = []) => {
     if (rows.length === 0) {
       console.log("none");
       return;
     }
-    const table = new Table({ ...BARE, head: columns.map((column) => column.toUpperCase()) });
-    table.push(...rows.map((row) => columns.map((column) => show(row[column]))));
-    console.log(render(table));
+    const filled = details.filter((column) => rows.some((row) => show(row[column]) !== "-"));
+    const hasWidth = details.length > 0 && process.stdout.isTTY && process.stdout.columns > 0;
+    console.log(
+      hasWidth ? fitTerminal(columns, rows, filled) : render(tableOf(columns, rows, filled)),
+    );
   },
   one: (row) => {
-    const table = new Table(BARE);
-    for (const [name, value] of Object.entries(row)) {
-      if (show(value) !== "-") table.push([name, show(value, "\n")]);
-    }
-    console.log(render(table));
+    console.log(blockOf(row));
   },
   line: (_row, text) => {
     console.log(printable(text));
@@ -84,6 +85,55 @@ const tablePrinter: Printer = {
     console.log(printable(sentence));
   },
 };
+
+/** A narrow terminal gets at least this many detail columns. */
+const DETAILS_MIN = 3;
+
+/** Drops the last details until the table fits. If it never does, prints one block per row. */
+function fitTerminal(
+  columns: readonly string[],
+  rows: readonly Row[],
+  details: readonly string[],
+): string {
+  for (let shown = details.length; shown >= Math.min(DETAILS_MIN, details.length); shown -= 1) {
+    const table = tableOf(columns, rows, details.slice(0, shown));
+    if (table.width > process.stdout.columns) continue;
+    const hidden = details.slice(shown).join(", ");
+    const hint = hidden === "" ? "" : `\nWiden the terminal or pass --json to see ${hidden}.`;
+    return render(table) + hint;
+  }
+  const names = [...columns, ...details];
+  return rows
+    .map((row) => blockOf(Object.fromEntries(names.map((name) => [name, row[name]]))))
+    .join("\n\n");
+}
+
+function blockOf(row: Row): string {
+  const table = new Table(BARE);
+  for (const [name, value] of Object.entries(row)) {
+    if (show(value) !== "-") table.push([name, show(value, "\n")]);
+  }
+  return render(table);
+}
+
+function tableOf(
+  columns: readonly string[],
+  rows: readonly Row[],
+  details: readonly string[],
+): Table.Table {
+  const head = [...columns, ...details].map((column) => column.toUpperCase());
+  const table = new Table({ ...BARE, head });
+  for (const row of rows) {
+    table.push([
+      ...columns.map((column) => show(row[column])),
+      ...details.map((column) => show(row[column]).replace(LONG_DETAIL, "$1…")),
+    ]);
+  }
+  return table;
+}
+
+// Forty characters hold any IPv6 address.
+const LONG_DETAIL = /^(.{39}).{2,}$/u;
 
 function show(value: Cell, separator = ", "): string {
   if (value === undefined || value.toString() === "") return "-";

@@ -13,6 +13,7 @@ import {
 import { type Command, Option } from "commander";
 
 import { randomBase62 } from "../../base/random.js";
+import { describeUserAgent } from "../../base/user-agent.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Runner } from "./operator.js";
@@ -32,9 +33,19 @@ interface SubjectOptions extends CauseOptions {
   readonly device?: string;
 }
 
-// Every listed session is active, so the state is omitted. `sessions get` and --json show all
-// fields.
-const COLUMNS = ["session_id", "created_at", "last_seen_at", "client_id", "device"];
+/**
+ * The columns that describe a session in a table, the most useful first. `sessions get` and --json
+ * show all fields.
+ */
+export const DETAIL_COLUMNS: readonly string[] = [
+  "browser",
+  "last_seen_at",
+  "ip_address",
+  "device",
+  "created_at",
+  "client_id",
+];
+
 const PAGE_SIZE = 500;
 
 const TENANT = ["<tenant>", "id of the tenant"] as const;
@@ -71,7 +82,7 @@ export function addSessionCommands(program: Command, run: Runner): Command {
           found.push(...page.sessions.map(viewSession));
           pageToken = page.nextPageToken;
         } while (pageToken !== "");
-        print.list(COLUMNS, found);
+        print.list(["session_id"], found, DETAIL_COLUMNS);
       });
     });
   sessions
@@ -236,6 +247,7 @@ export function viewReach({
 /** Returns the output fields for a session. */
 export function viewSession(session: Session): Row {
   const { ended } = session;
+  const { userAgent = "", ipAddress = "" } = session.device ?? {};
   return {
     session_id: session.sessionId,
     tenant_id: session.tenantId,
@@ -248,6 +260,9 @@ export function viewSession(session: Session): Row {
     policy: session.policy,
     client_id: session.clientId,
     device: session.device?.name === "" ? session.device.id : (session.device?.name ?? ""),
+    browser: describeUserAgent(userAgent),
+    user_agent: userAgent,
+    ip_address: ipAddress,
     origin: session.origin,
     aal: session.aal,
     amr: session.amr,

@@ -10,7 +10,7 @@ import { openFacts } from "../../codec/encrypted-facts.js";
 import { encodeFilter, matchesFilter } from "../../codec/search-filter.js";
 import { sessionOf } from "../../codec/session-codec.js";
 import type { Keyring } from "../../session/cipher.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
+import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
 import type { CallContext } from "../calls/call-context.js";
@@ -19,7 +19,8 @@ import { enforceRules, invalidField } from "../rules/field-rules.js";
 
 /*
  * FindSessions scans all sessions, one partition at a time. An index would slow every login for a
- * request that is made a few times a year.
+ * request that is made a few times a year. A search for one subject of one tenant scans only that
+ * subject's partition. It does not use the subject's index, which lacks ended sessions.
  *
  * Each step scans a few sessions and takes under a millisecond in Redis. Steps run sequentially, so
  * other calls are served in between. A page ends after a bounded number of steps, and its token
@@ -65,8 +66,10 @@ export async function findSessions(
   const sessions: Session[] = [];
   const unreadable = new Set<string>();
   let bytes = 0;
+  const { first, end } = partitionsOf(request);
   let cursor = parsePageToken(request.pageToken);
-  for (let step = 0; step < STEPS_MAX && cursor.partition < PARTITION_COUNT; step += 1) {
+  if (cursor.partition < first) cursor = { partition: first, after: undefined };
+  for (let step = 0; step < STEPS_MAX && cursor.partition < end; step += 1) {
     context.check();
     const { partition } = cursor;
     const found = await store.find({ ...cursor, filter, most: wanted - sessions.length });
@@ -84,7 +87,7 @@ export async function findSessions(
         : { partition, after: found.next };
     if (sessions.length >= wanted || bytes > PAGE_BYTES) break;
   }
-  const partitionsLeft = PARTITION_COUNT - cursor.partition;
+  const partitionsLeft = Math.max(0, end - cursor.partition);
   return {
     sessions,
     nextPageToken: partitionsLeft === 0 ? "" : formatPageToken(cursor),
@@ -93,6 +96,13 @@ export async function findSessions(
       .map(({ sessionId }) => sessionId)
       .filter((id) => unreadable.has(id)),
   };
+}
+
+/** Returns the range of partitions that can have a match. `end` is exclusive. */
+function partitionsOf({ tenantId, subject }: FindSessionsRequest): { first: number; end: number } {
+  if (tenantId === "" || subject === "") return { first: 0, end: PARTITION_COUNT };
+  const first = subjectPartition(tenantId, subject);
+  return { first, end: first + 1 };
 }
 
 /** The maximum length of a page token, which holds a partition, a generation and a cursor. */

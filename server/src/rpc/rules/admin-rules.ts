@@ -25,6 +25,7 @@ import {
   type RuleTable,
   sessionId,
 } from "./field-rules.js";
+import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
 import { IP_BYTES, NAME_BYTES } from "./session-rules.js";
 import { adminCause } from "./termination-rules.js";
 
@@ -87,6 +88,7 @@ export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
 /** The rules of FindSessions. */
 export const FIND_RULES = rulesOf<FindSessionsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, NAME_BYTES)],
+  subject: [identifier("subject", (m) => m.subject, { bytesMax: SUBJECT_BYTES_MAX })],
   clientId: [identifier("client_id", (m) => m.clientId, NAME_BYTES)],
   deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BYTES)],
   ipAddress: [freeText("ip_address", (m) => m.ipAddress, IP_BYTES)],

@@ -1,0 +1,24 @@
+import { createPrinter } from "#server/cli/operator/print.js";
+import { expect, it, onTestFinished, vi } from "vitest";
+
+const ROW = { id: "1", one: "a".repeat(10), two: "b", three: "c", none: "", four: "d".repeat(30) };
+
+function printedAt(columns: number): string {
+  const { isTTY, columns: before } = process.stdout;
+  const log = vi.spyOn(console, "log").mockReturnValue();
+  onTestFinished(() => {
+    log.mockRestore();
+    Object.assign(process.stdout, { isTTY, columns: before });
+  });
+  Object.assign(process.stdout, { isTTY: true, columns });
+  createPrinter(false).list(["id"], [ROW], ["one", "two", "three", "none", "four"]);
+  return log.mock.calls.join("\n");
+}
+
+it.each([
+  [80, /^ID +ONE +TWO +THREE +FOUR\n1 .*d$/],
+  [40, /^ID +ONE +TWO +THREE\n1 .*c\nWiden .* to see four\.$/],
+  [20, /^id +1\none +a+\ntwo +b\nthree +c\nfour +d+$/],
+])("lays out a list for a terminal of %i columns", (columns, layout) => {
+  expect(printedAt(columns)).toMatch(layout);
+});
