@@ -42,6 +42,10 @@ describe("with Passport and connect-flash", () => {
     expect(after.id).not.toBe(before.id);
     expect(await stored()).toMatchObject({ subject: "0", policy: "express-session" });
     expect((await stored()).attributes.get("cart")).toBe("coat");
+    expect((await stored()).device).toMatchObject({
+      ipAddress: expect.stringContaining("127.0.0.1") as string,
+      userAgent: "node",
+    });
     expect(await stored(thief)).toMatchObject({ state: "revoked" });
   });
 

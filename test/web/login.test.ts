@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
 import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { FRAMEWORKS, openSite } from "./site.js";
 
 describe("a login", () => {
   it("makes no user of another client out of that client's visitor", async () => {
@@ -26,5 +26,20 @@ describe("a login", () => {
     });
 
     expect([is, (await browser.post((c) => c.ensure())).is]).toEqual(["200 nobody", "200"]);
+  });
+});
+
+describe.each(FRAMEWORKS)("a login on %s", (_name, framework) => {
+  it.each([false, true])("records the address and user agent (visitor first: %s)", async (was) => {
+    const { browser } = await openSite(framework);
+    const asked = { headers: { "user-agent": "Phone/1" } };
+    if (was) await browser.post((c) => c.ensure());
+
+    await browser.post((c) => c.login({ subject: "ada" }), asked);
+
+    expect((await browser.session()).device).toMatchObject({
+      ipAddress: expect.stringContaining("127.0.0.1") as string,
+      userAgent: expect.stringMatching(/Phone\/1|^grpc-node/) as string,
+    });
   });
 });

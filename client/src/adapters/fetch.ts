@@ -2,7 +2,7 @@ import type { SessionClient } from "../session-client.js";
 import { copyResponse, headerReader, peekForm } from "../web/fetch-messages.js";
 import { needsRelay, relayResponse } from "../web/form-post.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import { onNodeEnd } from "../web/node-http.js";
+import { nodeAddressOf, onNodeEnd } from "../web/node-http.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
@@ -12,8 +12,8 @@ export * from "./common.js";
 type Answer = Response | Promise<Response>;
 
 /**
- * The options of the Fetch API adapter. A `Request` has no IP address, so supply it through
- * `binding` if you need it.
+ * The options of the Fetch API adapter. A `Request` has no IP address. Under `@hono/node-server`
+ * the adapter uses the socket's; on other servers and behind a proxy, supply it through `binding`.
  */
 export interface FetchOptions extends GateOptions<Request> {
   /**
@@ -163,7 +163,7 @@ async function open(gate: SessionGate<Request>, request: Request, env: unknown) 
   const visit = await gate.open({
     native: request,
     method: request.method,
-    ipAddress: undefined,
+    ipAddress: nodeAddressOf(env),
     header: headerReader(request),
     form: async () => await peekForm(request),
     onEnd: (listener) => {

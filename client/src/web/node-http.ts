@@ -59,6 +59,12 @@ export function onNodeEnd(bindings: unknown, listener: () => void): void {
     describeRequest(incoming, outgoing ?? incoming.socket).onEnd(listener);
 }
 
+/** Returns the peer's address for a Fetch API request. `bindings` is as for `onNodeEnd`. */
+export function nodeAddressOf(bindings: unknown): string | undefined {
+  const { incoming } = (bindings ?? {}) as { incoming?: Partial<IncomingMessage> };
+  return incoming instanceof Readable ? incoming.socket?.remoteAddress : undefined;
+}
+
 /** False for an upgraded socket, and for the stand-in that Engine.IO passes with a handshake. */
 export function isHttpResponse(end: object): boolean {
   return "hasHeader" in end;

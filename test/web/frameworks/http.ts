@@ -71,7 +71,7 @@ const onFastify: Framework = async ({ sessions, options, handle }) => {
 };
 
 const onHono: Framework = async ({ sessions, options, handle }) => {
-  const auth = forFetch(sessions, { binding: loopback, ...options });
+  const auth = forFetch(sessions, options);
   const handler: Handler<SessionEnv> = async (c) =>
     c.text(await handle(c.var.coatcheck, c.req.header("x-handler")), 200, OWN_HEADERS);
   const app = new Hono<SessionEnv>().use(auth).onError((_error, c) => c.text("failed", 500));
@@ -84,7 +84,6 @@ const onHono: Framework = async ({ sessions, options, handle }) => {
 
 const onFetch: Framework = async ({ sessions, options, handle }) => {
   const auth = forFetch(sessions, {
-    binding: loopback,
     onError: () => new Response(null, { status: 500 }),
     ...options,
   });
@@ -131,10 +130,6 @@ export const WEB_FRAMEWORKS = {
   Hono: onHono,
   "the Fetch API": onFetch,
 };
-
-function loopback(): { ipAddress: string } {
-  return { ipAddress: "127.0.0.1" };
-}
 
 async function serveFetch(answer: (request: Request) => unknown): Promise<Served> {
   const listener = getRequestListener(answer, { overrideGlobalObjects: false });
