@@ -40,7 +40,10 @@ export class ScriptedLog implements RevocationLog {
     this.#logs = Array.from(
       { length: PARTITION_COUNT },
       (_, partition) =>
-        new MemoryLog({ partition, generation: FIRST_GENERATION, sequence: 0 }, retention),
+        new MemoryLog(
+          { partition, generation: FIRST_GENERATION, sequence: 0 },
+          { logRetention: retention, logRetentionMs: Infinity },
+        ),
     );
   }
 
