@@ -65,6 +65,7 @@ export class Primary {
       clock: createClock(() => this.#againAtMs ?? start.time.nowMs),
       leaseMaxMs: L_MS,
       logRetention: start.logRetention,
+      logRetentionMs: Infinity,
       requestsMax: 1,
       audit: { length: 1, retentionMs: 1 },
       onAppend: () => undefined,

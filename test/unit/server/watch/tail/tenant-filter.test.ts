@@ -6,6 +6,7 @@ function entry(
 ): Parameters<ReturnType<typeof createTenantFilter>["admits"]>[0] {
   return {
     revision: { partition: 0, generation: 1, sequence: 1 },
+    atMs: 0,
     tenantId,
     bytes: new Uint8Array(),
   };

@@ -24,6 +24,7 @@ function open(): { readonly partition: MemoryPartition; readonly clock: ManualCl
     clock,
     leaseMaxMs: 3_000,
     logRetention: 100,
+    logRetentionMs: Infinity,
     audit: { length: 100, retentionMs: 1_000 },
     requestsMax: 100,
     onAppend: () => undefined,
