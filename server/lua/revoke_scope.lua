@@ -8,7 +8,7 @@
 --          subject_id (as the event names them); except (a session id), before (an
 --          instant), both optional; if_any (true: only where the subject has sessions);
 --          count (of a tenant or client, optional: what the reply tells); reason, entity, user;
---          erasure (true: the sessions are about to be erased)
+--          skips_archive (true: the sessions are about to be erased)
 --
 -- Returns {status, …}
 --   "REVOKED"     revision, the number of ids in the subject's index or of the tenant's
@@ -50,7 +50,7 @@ local CLIENT_CUTOFFS_MAX = 1000
 
 require_head({})
 require_same_run()
-if command.erasure then
+if command.skips_archive then
   skip_archive()
 end
 local known = recall('scope')

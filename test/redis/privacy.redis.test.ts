@@ -66,7 +66,7 @@ async function start() {
   /** Returns the personal data in a snapshot, which also has the entries that a stream hides. */
   async function dumped(): Promise<string[]> {
     await redis.save();
-    const [, folder = ""] = (await redis.config("GET", "dir"));
+    const [, folder = ""] = await redis.config("GET", "dir");
     const snapshot = readFileSync(join(folder, "dump.rdb"), "latin1");
     return [...new Set(snapshot.match(PERSONAL))].sort();
   }
@@ -109,7 +109,7 @@ it("leaves nothing of a subject in a dump of a busy Redis at the time that erasu
 
   const inTrails = ["canary-name", "canary-note"];
   expect((await dumped()).filter((text) => !inTrails.includes(text))).toEqual([]);
-  // These events would share a stream node with the erasure, and keep its bytes in Redis.
+  // If the log were only trimmed, these events would keep the bytes of their stream node in Redis.
   const neighbour = subjectOf(subjectPartition("acme", subject));
   for (let leftMs = Infinity; leftMs > 0; leftMs = Date.parse(complete_at) - Date.now()) {
     await api.revokeSubject({ subject: neighbour });

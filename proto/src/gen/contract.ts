@@ -1921,7 +1921,13 @@ export interface Watcher extends Added<{
 export const Watcher = coatcheck_v1_admin_service.Watcher as MessageFns<Watcher>;
 
 /** The search filters. A session must match every filter that is set. */
-export interface FindSessionsRequest {
+export interface FindSessionsRequest extends Added<{
+  /**
+   * Matches sessions of this subject. If `tenant_id` is set too, only one partition is searched.
+   * An authority of an earlier release ignores this field, so check the subject of each result.
+   */
+  subject: string;
+}> {
   /** The tenant to search. To leave this field empty, the caller needs access to all tenants. */
   tenantId: string;
   /** Matches sessions with this client id. */

@@ -43,11 +43,6 @@ local function scope_event(c, kind, id, instant)
   if c.scope == 'subject' then
     tell('subject', c.subject_id)
     tell('except', c.except or '')
-    if c.erasure then
-      -- Redis keeps the bytes of a trimmed entry until all entries of its stream node are trimmed.
-      -- An entry of stream-node-max-bytes has a node to itself, so later events cannot retain it.
-      tell('pad', string.rep(' ', 4096))
-    end
   elseif c.scope ~= 'all' then
     tell('client', c.client_id)
     tell('before', instant and text(instant) or '')

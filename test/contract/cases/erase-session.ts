@@ -100,7 +100,7 @@ function describeErase(test: ContractCase): void {
     await world.store.sessions.revokeScope({
       partition: PARTITION,
       scope: { kind: "subject", tenantId: TENANT, subject: SUBJECT, exceptSessionId: undefined },
-      ...{ cause: cause(), request: undefined, eventId: "erasure", isErasure: true },
+      ...{ cause: cause(), request: undefined, eventId: "erasure", skipsArchive: true },
     });
 
     for (let next = sessions.pop(); next !== undefined; next = sessions.pop()) {

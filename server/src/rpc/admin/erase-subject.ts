@@ -93,7 +93,7 @@ async function revokeSubject(
       request: requestRecord({ ...call, effect: [subject, reasonAdmin] }),
       eventId: randomBase62(22),
       audit: context.origin,
-      isErasure: true,
+      skipsArchive: true,
     });
   }
   let result = refuseReusedId(await revoke(true));

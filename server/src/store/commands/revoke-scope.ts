@@ -36,11 +36,8 @@ export interface RevokeScopeCommand extends Audited {
   readonly cause: RevocationCause;
   readonly request: RequestRecord | undefined;
   readonly eventId: string;
-  /**
-   * True if the subject is being erased. The sessions that this step marks as revoked are then not
-   * archived, and the event is stored so that trimming it leaves no trace. @default false
-   */
-  readonly isErasure?: boolean;
+  /** If true, the sessions that this step marks as revoked are not archived. @default false */
+  readonly skipsArchive?: boolean;
 }
 
 /** The result of a cutoff. */

@@ -58,7 +58,7 @@ export function revokeScope(
     // Mark a subject's sessions as revoked now, up to the limit of one step. The sweeper handles
     // the rest.
     const records = recordsOf(partition, index.after(undefined, SETTLE_MAX));
-    if (command.isErasure === true)
+    if (command.skipsArchive === true)
       partition.archive.skipping(() => settleEnded(partition, records));
     else settleEnded(partition, records);
   }

@@ -19,7 +19,7 @@ export async function revokeScope(
       ...encodeRequest(command.request),
       ...link.auditArgument(command.audit, command.cause.reasonAdmin),
       event: command.eventId,
-      erasure: command.isErasure,
+      skips_archive: command.skipsArchive,
       ...encodeScope(command.scope),
       ...encodeCause(command.cause),
     },

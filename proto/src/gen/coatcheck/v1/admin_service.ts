@@ -451,7 +451,14 @@ export interface FindSessionsRequest {
     | number
     | undefined;
   /** The previous page's `next_page_token`. */
-  pageToken?: string | undefined;
+  pageToken?:
+    | string
+    | undefined;
+  /**
+   * Matches sessions of this subject. If `tenant_id` is set too, only one partition is searched.
+   * An authority of an earlier release ignores this field, so check the subject of each result.
+   */
+  subject?: string | undefined;
 }
 
 /** A page of search results. */
@@ -2542,6 +2549,7 @@ function createBaseFindSessionsRequest(): FindSessionsRequest {
     createdBefore: undefined,
     pageSize: 0,
     pageToken: "",
+    subject: "",
   };
 }
 
@@ -2573,6 +2581,9 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
     }
     if (message.pageToken !== undefined && message.pageToken !== "") {
       writer.uint32(74).string(message.pageToken);
+    }
+    if (message.subject !== undefined && message.subject !== "") {
+      writer.uint32(82).string(message.subject);
     }
     return writer;
   },
@@ -2662,6 +2673,14 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
             message.pageToken = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2690,6 +2709,7 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
       : undefined;
     message.pageSize = object.pageSize ?? 0;
     message.pageToken = object.pageToken ?? "";
+    message.subject = object.subject ?? "";
     return message;
   },
 };
