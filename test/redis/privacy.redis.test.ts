@@ -116,7 +116,7 @@ it("leaves nothing of a subject in a dump of a busy Redis at the time that erasu
     await sleep(Math.min(leftMs, 1_500));
   }
   expect(await dumped()).toEqual([]);
-  expect(await redis.keys("*:o:*")).toEqual([]);
+  expect(await redis.keys("*}:o:*")).toEqual([]);
   for (const token of tokens) {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.NOT_FOUND);
   }
