@@ -138,6 +138,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "edge/listeners.ts": [["Connections to the edge", 10_000]],
   "edge/settings.ts": [["Size of a key or secret file of the edge", 4096, "bytes"]],
   "telemetry/metrics-server.ts": [["Connections to the metrics endpoint", 16]],
+  "base/health-listener.ts": [["Connections to an HTTP health listener", 128]],
   "rpc/probes/health.ts": [["Open `Watch` streams of the gRPC health service", 10_000]],
   "cli/operator/probe.ts": [["SDK processes that `coatcheck probe` starts", 32]],
   "store/archive.ts": [["Retention of ended sessions that await archiving", 7 * DAY_MS, "ms"]],

@@ -79,6 +79,7 @@ function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptio
     maxStalenessMs: config.maxStalenessMs,
     reflection: config.reflection,
     metricsListen: config.metricsListen,
+    healthListen: config.healthListen,
     otlp: config.otlp,
     auditPath: config.auditPath,
     noAudit: config.noAudit,

@@ -128,7 +128,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
     const { certPath, keyPath } = certificate;
     const env = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
 
-    const child = startChild("server/src/cli/health.ts", { args: ["liveness", target], env });
+    const child = startChild("server/src/cli/health.ts", { args: ["", target], env });
 
     expect((await child.exited).code, child.stdout + child.stderr).toBe(0);
     expect(names).toEqual(NO_NAME);

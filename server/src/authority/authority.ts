@@ -43,6 +43,12 @@ export interface AuthorityOptions {
   readonly log?: Log;
   /** The address on which to serve Prometheus metrics. @default metrics are not served */
   readonly metricsListen?: ListenAddress | undefined;
+  /**
+   * The address on which to serve `/livez` and `/readyz`, always as plain HTTP.
+   *
+   * @default they are not served
+   */
+  readonly healthListen?: ListenAddress | undefined;
   /** Selects the traces and metrics to export to an OpenTelemetry collector. @default none */
   readonly otlp?: OtlpSettings | undefined;
   /** The path of a file to which the audit trail is exported as JSON lines. @default none */
@@ -76,6 +82,8 @@ export interface Authority {
   readonly port: number;
   /** The `host:port` of the metrics endpoint, or undefined if metrics are not served. */
   readonly metricsAddress: string | undefined;
+  /** The `host:port` of `/livez` and `/readyz`, or undefined if they are not served. */
+  readonly healthAddress?: string | undefined;
   /** Reads the id that identifies the store's data set. Rejects if the store was never reached. */
   deploymentId(): Promise<string>;
   /** True while the instance can use its store, and its gRPC health service reports SERVING. */

@@ -1,6 +1,8 @@
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
 
 import { systemClock } from "../base/clock.js";
+import { startHealthListener } from "../base/health-listener.js";
+import type { HttpListener } from "../base/http-listener.js";
 import type { ListenAddress } from "../base/listen-address.js";
 import { sleep } from "../base/sleep.js";
 import { within } from "../base/within.js";
@@ -32,6 +34,9 @@ import { readStats } from "./stats.js";
  * server listens, even if Redis has not responded. An instance without Redis is alive but not
  * ready, and its calls fail with UNAVAILABLE (S-47). An unsafely configured Redis aborts the start.
  *
+ * The HTTP health listener opens first and closes last, so that a supervisor does not kill an
+ * instance that is waiting for Redis or draining.
+ *
  * Drain: the instance first reports that it is not ready, so that it gets no new traffic. It then
  * asks its watch streams to reconnect, spread over a period. Their handlers end them with
  * UNAVAILABLE, because a stream that the transport ends gets CANCELLED, which clients do not retry.
@@ -49,6 +54,8 @@ export class RunningAuthority implements Authority {
   readonly #parts: AuthorityParts;
   readonly #server: Server;
   #metrics: MetricsServer | undefined;
+  #healthListener: HttpListener | undefined;
+  #hasStarted = false;
   #export: OtlpExport | undefined;
   #drained: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
@@ -69,6 +76,10 @@ export class RunningAuthority implements Authority {
 
   get metricsAddress(): string | undefined {
     return this.#metrics?.address;
+  }
+
+  get healthAddress(): string | undefined {
+    return this.#healthListener?.address;
   }
 
   reload(): void {
@@ -102,6 +113,7 @@ export class RunningAuthority implements Authority {
     guards.start();
     certificates?.start();
     try {
+      await this.#serveHealth();
       await store.start();
       hub.start();
       await hub.headsAfterNow(START_GRACE_MS);
@@ -117,7 +129,9 @@ export class RunningAuthority implements Authority {
       await this.close();
       throw error;
     }
-    log.info({ address: this.address, store: store.kind }, "listening");
+    this.#hasStarted = true;
+    const { address, healthAddress } = this;
+    log.info({ address, healthAddress, store: store.kind }, "listening");
   }
 
   async drain(): Promise<void> {
@@ -128,6 +142,16 @@ export class RunningAuthority implements Authority {
   async close(): Promise<void> {
     this.#closed ??= this.#close();
     await this.#closed;
+  }
+
+  async #serveHealth(): Promise<void> {
+    const { healthListen } = this.#options;
+    if (healthListen === undefined) return;
+    this.#healthListener = await startHealthListener(healthListen, () => {
+      if (this.#drained !== undefined || this.#closed !== undefined) return "draining";
+      if (!this.#hasStarted) return "starting";
+      return this.isReady ? undefined : "the store is unavailable";
+    });
   }
 
   async #listen(address: ListenAddress): Promise<void> {
@@ -186,5 +210,6 @@ export class RunningAuthority implements Authority {
       await within(systemClock.monotonicMs() + EXPORT_GRACE_MS, this.#export.stop());
     }
     await store.close();
+    await this.#healthListener?.close();
   }
 }

@@ -1,62 +1,107 @@
-// The container's health check, written for Node because the image has no other gRPC client. It
-// exits with 0 if the authority reports SERVING.
+// The container's health check. It exits with 0 if the authority is healthy.
 //
-// Usage: node dist/cli/health.js [service] [address]
+// Usage: node dist/cli/health.js [service] [gRPC address]
 //
-// The default service "" checks readiness, and "liveness" ignores Redis. The default address and
-// the TLS files come from the authority's environment variables.
+// The default service "" checks readiness, and "liveness" ignores Redis. The addresses and the TLS
+// files come from the authority's environment variables.
+//
+// The check runs every few seconds within the container's CPU limit, so it loads only what it
+// needs. `getBuiltinModule` avoids the lazy exports that an import of a Node module would load.
 
-import { omitIpServerName } from "@coatcheck/proto";
-import { type ChannelCredentials, Client, credentials, Metadata } from "@grpc/grpc-js";
-import { service as healthService } from "grpc-health-check";
+import type { EventEmitter } from "node:events";
 
 import { systemClock } from "../base/clock.js";
 import {
-  type EnvironmentSettings,
-  readEnvironment,
-} from "../configuration/environment/read-environment.js";
-import { readPemFile } from "../transport/certificate-files.js";
+  formatAddress,
+  type ListenAddress,
+  parseAddress,
+  withDefaultHost,
+} from "../base/listen-address.js";
+import { readHealthVariables } from "../configuration/environment/health-variables.js";
 import { HEALTH_DEADLINE_MS } from "./operator/deadlines.js";
 
-function main([service = "", address]: readonly string[]): void {
-  const check = healthService["Check"];
-  if (check === undefined) throw new TypeError("grpc-health-check defines no method Check");
-  const settings = readEnvironment();
-  const client = new Client(address ?? addressOf(settings), security(settings), {
-    "grpc.enable_http_proxy": 0,
-  });
-  client.makeUnaryRequest(
-    check.path,
-    check.requestSerialize,
-    check.responseDeserialize,
-    { service },
-    new Metadata(),
-    { deadline: systemClock.wallMs() + HEALTH_DEADLINE_MS },
-    (error, reply) => {
-      client.close();
-      const isServing = reply !== undefined && "status" in reply && reply.status === "SERVING";
-      console.log(error === null ? JSON.stringify(reply) : error.message);
-      process.exitCode = isServing ? 0 : 1;
-    },
-  );
+const HTTP_PATHS = new Map([
+  ["", "/readyz"],
+  ["liveness", "/livez"],
+]);
+
+const LOOPBACK_OF_WILDCARD = new Map([
+  ["0.0.0.0", "127.0.0.1"],
+  ["::", "::1"],
+]);
+
+/** Resolves to a status of the gRPC health protocol. Rejects if the authority does not respond. */
+async function check([service = "", target]: readonly string[]): Promise<string> {
+  const { listen, healthListen, hasTls } = readHealthVariables();
+  const path = HTTP_PATHS.get(service);
+  if (healthListen !== undefined && path !== undefined && target === undefined) {
+    return await checkHttp(reach("COATCHECK_HEALTH_LISTEN", withDefaultHost(healthListen)), path);
+  }
+  const grpcTarget = target ?? formatAddress(reach("COATCHECK_LISTEN", listen));
+  const address = parseAddress(grpcTarget);
+  if (service === "liveness" && address !== undefined) {
+    await handshake(address, hasTls);
+    return "SERVING";
+  }
+  const { checkGrpcHealth } = await import("./grpc-health.js");
+  return await checkGrpcHealth(grpcTarget, service);
 }
 
 /** Returns the address to connect to, replacing a wildcard listen address with loopback. */
-function addressOf({ listen: { host, port } }: EnvironmentSettings): string {
-  if (host === "0.0.0.0") return `127.0.0.1:${port}`;
-  if (host.includes(":")) return `[${host === "::" ? "::1" : host}]:${port}`;
-  return `${host}:${port}`;
-}
-
-// The check runs on the authority's own machine, so it does not verify the server certificate. It
-// presents the authority's certificate in case client certificates are required.
-function security({ tls }: EnvironmentSettings): ChannelCredentials {
-  if (tls === undefined) {
-    return credentials.createInsecure();
+function reach(name: string, text: string): ListenAddress {
+  const address = parseAddress(text);
+  if (address === undefined || address.port === 0) {
+    throw new Error(`Cannot check health: ${name} must be host:port, with a port other than 0`);
   }
-  const key = readPemFile(tls.keyPath, "PRIVATE KEY");
-  const cert = readPemFile(tls.certPath, "CERTIFICATE");
-  return omitIpServerName(credentials.createSsl(null, key, cert, { rejectUnauthorized: false }));
+  return { ...address, host: LOOPBACK_OF_WILDCARD.get(address.host) ?? address.host };
 }
 
-main(process.argv.slice(2));
+async function checkHttp(address: ListenAddress, path: string): Promise<string> {
+  // The default agent can be configured to use a proxy.
+  const request = process.getBuiltinModule("node:http").get({ ...address, path, agent: false });
+  const { statusCode } = await next<{ statusCode: number }>(request, "response");
+  return statusCode === 200 ? "SERVING" : "NOT_SERVING";
+}
+
+/**
+ * Resolves when the server has answered a handshake, which it does only while its event loop runs.
+ * TLS 1.3 completes for the client before the server asks for proof of identity, so no certificate
+ * is needed. Nothing is sent, so the server's certificate is not verified either.
+ */
+async function handshake(address: ListenAddress, hasTls: boolean): Promise<void> {
+  if (hasTls) {
+    // An empty `ca` saves loading the public root certificates.
+    const options = { ca: [], rejectUnauthorized: false, maxVersion: "TLSv1.3" as const };
+    const tls = process.getBuiltinModule("node:tls");
+    await next(tls.connect({ ...address, ...options, ALPNProtocols: ["h2"] }), "secureConnect");
+  } else {
+    const http2 = process.getBuiltinModule("node:http2");
+    await next(http2.connect(`http://${formatAddress(address)}`), "remoteSettings");
+  }
+}
+
+/** Resolves to the argument of an event. Rejects if the connection ends or time runs out first. */
+async function next<T>(connection: EventEmitter, event: string): Promise<T> {
+  return await new Promise((resolve, reject) => {
+    connection.once(event, resolve).on("error", reject);
+    connection.once("close", () => {
+      reject(new Error("The authority closed the connection without a response"));
+    });
+    systemClock.setTimer(HEALTH_DEADLINE_MS, () => {
+      reject(new Error(`The authority did not respond within ${HEALTH_DEADLINE_MS} ms`));
+    });
+  });
+}
+
+function finish(line: string, exitCode: number): void {
+  process.stdout.write(`${line}\n`, () => process.exit(exitCode));
+}
+
+try {
+  const status = await check(process.argv.slice(2));
+  finish(JSON.stringify({ status }), status === "SERVING" ? 0 : 1);
+} catch (error) {
+  // A host name with several addresses fails with an AggregateError, which has no message.
+  const { message, code } = error as NodeJS.ErrnoException;
+  finish(message === "" ? `Cannot connect: ${String(code)}` : message, 1);
+}

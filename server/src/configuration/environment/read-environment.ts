@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { z } from "zod";
 
 import { parseDuration } from "../../base/duration.js";
-import type { ListenAddress } from "../../base/listen-address.js";
+import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/listen-address.js";
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
 import { LOG_LEVELS, type LogLevel } from "../../telemetry/logging.js";
 import type { OtlpSettings } from "../../telemetry/otlp-export.js";
@@ -37,6 +37,8 @@ export interface EnvironmentSettings {
   readonly reflection: boolean;
   /** The address of the metrics endpoint, or undefined if metrics are not served. */
   readonly metricsListen: ListenAddress | undefined;
+  /** The address of the HTTP health endpoints, or undefined if they are not served. */
+  readonly healthListen: ListenAddress | undefined;
   /** The settings of the OTLP export, or undefined if nothing is exported. */
   readonly otlp: OtlpSettings | undefined;
   /** The path of the file to which the audit trail is exported, if any. */
@@ -100,6 +102,7 @@ const schema = z.strictObject({
   COATCHECK_DANGEROUS_PLAINTEXT: flag,
   COATCHECK_DANGEROUS_REDIS: flag,
   COATCHECK_METRICS_LISTEN: z.string().optional(),
+  COATCHECK_HEALTH_LISTEN: z.string().optional(),
   COATCHECK_AUDIT_FILE: path,
   COATCHECK_NO_AUDIT: flag,
   COATCHECK_ARCHIVE_FILE: path,
@@ -152,10 +155,8 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
     redisUrl: parseRedisUrl(variables.COATCHECK_REDIS_URL),
     namespace: variables.COATCHECK_NAMESPACE,
     reflection: variables.COATCHECK_REFLECTION,
-    metricsListen:
-      variables.COATCHECK_METRICS_LISTEN === undefined
-        ? undefined
-        : parseMetricsListen("COATCHECK_METRICS_LISTEN", variables.COATCHECK_METRICS_LISTEN),
+    metricsListen: readEndpoint("COATCHECK_METRICS_LISTEN", variables),
+    healthListen: readEndpoint("COATCHECK_HEALTH_LISTEN", variables),
     otlp: readOtlp(environment, (name, bound) => {
       throw refusal(name, environment[name], bound);
     }),
@@ -283,23 +284,25 @@ function explain(
 }
 
 function parseListen(name: string, text: string): ListenAddress {
-  const [, bracketed, plain, digits] =
-    /^(?:\[([0-9a-fA-F:.]+)\]|([^:@[\]\s]+)):(\d{1,5})$/.exec(text) ?? [];
-  const host = bracketed ?? plain;
-  const port = Number(digits);
-  if (host === undefined || !(port <= 65_535)) {
-    throw refusal(name, text, boundOf("COATCHECK_LISTEN"));
-  }
-  return Object.freeze({ host, port });
+  const address = parseAddress(text);
+  if (address === undefined) throw refusal(name, text, boundOf("COATCHECK_LISTEN"));
+  return address;
+}
+
+function readEndpoint(
+  name: "COATCHECK_METRICS_LISTEN" | "COATCHECK_HEALTH_LISTEN",
+  variables: z.output<typeof schema>,
+): ListenAddress | undefined {
+  const text = variables[name];
+  return text === undefined ? undefined : parseMetricsListen(name, text);
 }
 
 /**
- * Parses the address of a metrics endpoint. `name` identifies the setting in errors. A port without
- * a host means 127.0.0.1, so that metrics are exposed to the network only on request.
+ * Parses the address of a metrics or health endpoint. `name` identifies the setting in errors. A
+ * port without a host means 127.0.0.1, so that it is exposed to the network only on request.
  */
 export function parseMetricsListen(name: string, text: string): ListenAddress {
-  const isPort = /^:?\d+$/.test(text);
-  return parseListen(name, isPort ? `127.0.0.1:${text.replace(":", "")}` : text);
+  return parseListen(name, withDefaultHost(text));
 }
 
 function parseRedisUrl(text: string | undefined): string | undefined {

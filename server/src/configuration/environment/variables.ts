@@ -1,6 +1,7 @@
 import { formatDuration } from "../../base/duration.js";
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
 import { LOG_LEVELS } from "../../telemetry/logging.js";
+import { DEFAULT_ADDRESS } from "./health-variables.js";
 import { REDIS_LOGIN_VARIABLES } from "./redis-login.js";
 import { REDIS_SAFETY_VARIABLES } from "./redis-safety.js";
 
@@ -13,8 +14,7 @@ export interface VariableDefinition {
   readonly meaning: string;
 }
 
-/** The default of `COATCHECK_LISTEN`. */
-export const DEFAULT_ADDRESS = "127.0.0.1:7443";
+export { DEFAULT_ADDRESS };
 
 const HOST_AND_PORT = "host:port, with a port from 0 to 65535 and an IPv6 address in brackets";
 const PEM = "the path of a PEM file";
@@ -55,6 +55,11 @@ export const VARIABLES = {
     bound: "host:port, or only a port for 127.0.0.1",
     meaning:
       "The address on which Prometheus metrics are served, at `/metrics`. If unset, they are not served",
+  },
+  COATCHECK_HEALTH_LISTEN: {
+    bound: "host:port, or only a port for 127.0.0.1",
+    meaning:
+      "The address on which `/livez` and `/readyz` are served, always as plain HTTP. If unset, only the gRPC health service is available",
   },
   COATCHECK_NO_AUDIT: {
     ...FLAG,
