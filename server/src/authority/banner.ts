@@ -2,11 +2,9 @@ import { styleText } from "node:util";
 
 import { isLoopback } from "../base/listen-address.js";
 import type { Log } from "../base/log.js";
+import { quoteForShell } from "../base/shell-word.js";
 import type { EnvironmentSettings } from "../configuration/environment/read-environment.js";
 import { VARIABLES } from "../configuration/environment/variables.js";
-
-/** A value that needs no quotes in a shell. */
-const PLAIN_WORD = /^[A-Za-z0-9_.,:/=@%+-]+$/;
 
 /** The description of a started authority, from which the start-up output is made. */
 interface BannerFacts {
@@ -92,13 +90,9 @@ function startOnRedis({ config, isFromSource }: BannerFacts): string {
   const all: NodeJS.ProcessEnv = { ...config.given, COATCHECK_REDIS_URL: "redis://127.0.0.1:6379" };
   const words = Object.keys(VARIABLES).flatMap((name) => {
     const value = all[name];
-    return value === undefined ? [] : [`${name}=${quote(value)}`];
+    return value === undefined ? [] : [`${name}=${quoteForShell(value)}`];
   });
   return [...words, isFromSource ? "npm start" : "npx --no-install coatcheck serve"].join(" ");
-}
-
-function quote(value: string): string {
-  return PLAIN_WORD.test(value) ? value : `'${value.replaceAll("'", "'\\''")}'`;
 }
 
 function grpcurl({ address, config, isFromSource }: BannerFacts): string {

@@ -1,0 +1,59 @@
+import { existsSync, realpathSync } from "node:fs";
+import { delimiter, isAbsolute, join, relative, sep } from "node:path";
+
+import { quoteForShell } from "../../base/shell-word.js";
+import type { SetupOptions } from "./plan-setup.js";
+
+/** How this process was started. */
+export interface Invocation {
+  /** The absolute path of the script that Node runs. */
+  readonly script: string;
+  readonly cwd: string;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+/** Returns the shell commands that start a setup and create a first session. */
+export function nextCommands(setup: SetupOptions, invocation: Invocation): readonly string[] {
+  const coatcheck = commandName(invocation);
+  const directory = shownDirectory(setup.directory, invocation);
+  function file(name: string): string {
+    return quoteForShell(join(directory, name));
+  }
+  const owner = `${setup.tenant.startsWith("-") ? "-- " : ""}${quoteForShell(setup.tenant)} ada`;
+  return [
+    `redis-server ${file("redis.conf")} &`,
+    ...setup.instances.map(
+      (_, index) => `${coatcheck} serve --env ${file(`authority-${index + 1}.env`)} &`,
+    ),
+    `${coatcheck} sessions create --env ${file("login.env")} ${owner}`,
+  ];
+}
+
+/** Returns the words that run this same program from the user's shell. */
+function commandName({ script, env }: Invocation): string {
+  if (script.endsWith(".ts")) return "npm run coatcheck --";
+  if (isOnPath(script, env)) return "coatcheck";
+  const [manager] = env["npm_config_user_agent"]?.split("/", 1) ?? [];
+  if (manager === "pnpm" || manager === "yarn") return `${manager} coatcheck`;
+  // `npx <URL>` runs a copy in npm's cache, which `npx coatcheck` would not find.
+  const isInProject = manager === "npm" && !script.split(sep).includes("_npx");
+  return isInProject ? "npx --no-install coatcheck" : `node ${quoteForShell(script)}`;
+}
+
+/** Skips node_modules/.bin, which a package manager adds to the PATH of this process only. */
+function isOnPath(script: string, env: NodeJS.ProcessEnv): boolean {
+  const found = (env["PATH"] ?? "")
+    .split(delimiter)
+    .filter((directory) => !directory.endsWith(`node_modules${sep}.bin`))
+    .map((directory) => join(directory, "coatcheck"))
+    .find((path) => existsSync(path));
+  return found !== undefined && realpathSync(found) === realpathSync(script);
+}
+
+/** Returns a relative path if it is short and means the same in the user's shell. */
+function shownDirectory(directory: string, { cwd, env }: Invocation): string {
+  const path = relative(cwd, directory);
+  // `npm run` changes to the project's root, and records the shell's directory in INIT_CWD.
+  const isSameCwd = (env["INIT_CWD"] ?? cwd) === cwd;
+  return isSameCwd && !isAbsolute(path) && !/^(\.\.|-)/.test(path) ? path : directory;
+}

@@ -1,0 +1,164 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { systemClock } from "../../base/clock.js";
+import { randomBase62 } from "../../base/random.js";
+import type { Identity } from "./certificates.js";
+import { redisAcl, redisConfiguration } from "./redis-files.js";
+import type { Entry } from "./write-setup.js";
+
+/** The choices that a setup is made from. */
+export interface SetupOptions {
+  /** The absolute path of the setup. */
+  readonly directory: string;
+  readonly tenant: string;
+  readonly instances: readonly Instance[];
+  readonly redisPort: number;
+  /** The names and addresses for the authority's certificate, besides those of loopback. */
+  readonly hosts: readonly string[];
+  /** The time at which the certificates expire. */
+  readonly expiresAt: Date;
+}
+
+/** The ports of one authority instance. */
+interface Instance {
+  readonly port: number;
+  readonly healthPort: number;
+}
+
+const CALLERS = [
+  { name: "login", roles: "issuer, validator, revoker", purpose: "Logs users in and out" },
+  { name: "orders", roles: "validator", purpose: "An example of a service that checks sessions" },
+  { name: "edge", roles: "validator", purpose: "Checks sessions for a reverse proxy" },
+  { name: "operator", roles: "admin", purpose: "The command line and the console" },
+] as const;
+
+const EDGE_SAMPLE = new URL("../../../edge/edge.yaml", import.meta.url);
+
+/** 43 base62 characters hold 256 bits, so that a plain hash in the ACL protects the password. */
+const PASSWORD_LENGTH = 43;
+
+/** Certificates are backdated, in case the clock of another machine is behind. */
+const CLOCK_SKEW_MS = 3_600_000;
+
+/** Generates the content of a setup, with new secrets. A directory precedes its files. */
+export async function planSetup(options: SetupOptions): Promise<readonly Entry[]> {
+  const tenant = JSON.stringify(options.tenant);
+  const edge = readFileSync(EDGE_SAMPLE, "utf8").replace(/^#.*\r?\n/, "");
+  return [
+    // Each of these ignores itself, so the setup can go into a directory that has a .gitignore.
+    ...["secrets", "data"].flatMap((path) => [
+      { path, isPrivate: true },
+      { path: `${path}/.gitignore`, text: "*\n", isPrivate: true },
+    ]),
+    ...(await certificateFiles(options)),
+    ...redisFiles(options),
+    { path: "coatcheck.yaml", text: configuration(tenant) },
+    { path: "edge.yaml", text: edge.replace(/^tenant: .*/m, () => `tenant: ${tenant}`) },
+    ...options.instances.flatMap((instance, index) => instanceFiles(options, instance, index + 1)),
+    ...CALLERS.map(({ name }) => callerFile(options, name)),
+  ];
+}
+
+function dnsNameOf(caller: string): string {
+  return `${caller}.coatcheck.test`;
+}
+
+async function certificateFiles({ hosts, expiresAt }: SetupOptions): Promise<Entry[]> {
+  const { createCa } = await import("./certificates.js");
+  const notBefore = new Date(systemClock.wallMs() - CLOCK_SKEW_MS);
+  const ca = await createCa({ notBefore, notAfter: expiresAt });
+  const serverNames = new Set(["localhost", "127.0.0.1", "::1", ...hosts]);
+  const identities = new Map<string, Identity>([
+    ["ca", ca],
+    ["authority", await ca.issue("serverAuth", [...serverNames])],
+  ]);
+  for (const { name } of CALLERS) {
+    identities.set(name, await ca.issue("clientAuth", [dnsNameOf(name)]));
+  }
+  return [
+    { path: "certificates" },
+    ...[...identities].flatMap(([name, { cert, key }]) => [
+      { path: `certificates/${name}.pem`, text: cert },
+      { path: `secrets/${name}.key`, text: key, isPrivate: true },
+    ]),
+  ];
+}
+
+function redisFiles({ directory, redisPort: port }: SetupOptions): Entry[] {
+  const passwords = new Map(
+    ["coatcheck", "admin"].map((user) => [user, randomBase62(PASSWORD_LENGTH)]),
+  );
+  const dataPath = join(directory, "data/redis");
+  const aclPath = join(directory, "secrets/users.acl");
+  return [
+    { path: "data/redis", isPrivate: true },
+    { path: "redis.conf", text: redisConfiguration({ port, dataPath, aclPath }) },
+    { path: "secrets/users.acl", text: redisAcl(passwords), isPrivate: true },
+    ...[...passwords].map(([user, password]) => ({
+      path: `secrets/redis-${user}.password`,
+      text: `${password}\n`,
+      isPrivate: true,
+    })),
+  ];
+}
+
+/** `tenant` is quoted for YAML. */
+function configuration(tenant: string): string {
+  return [
+    "# The authority reloads this file when it changes. It can also hold policies, tenants and",
+    "# limits: see reference/configuration.md in the manual.",
+    "callers:",
+    ...CALLERS.flatMap(({ name, roles, purpose }) => [
+      `  # ${purpose}.`,
+      `  - name: ${name}`,
+      `    roles: [${roles}]`,
+      `    tenants: ${name === "operator" ? '"*"' : `[${tenant}]`}`,
+      `    dns_names: [${dnsNameOf(name)}]`,
+    ]),
+    "",
+  ].join("\n");
+}
+
+function instanceFiles(options: SetupOptions, instance: Instance, number: number): Entry[] {
+  const { directory, redisPort } = options;
+  const journal = `data/journal-${number}`;
+  return [
+    { path: journal, isPrivate: true },
+    environmentFile(`authority-${number}`, options, {
+      COATCHECK_LISTEN: `127.0.0.1:${instance.port}`,
+      COATCHECK_HEALTH_LISTEN: `127.0.0.1:${instance.healthPort}`,
+      COATCHECK_CONFIG: join(directory, "coatcheck.yaml"),
+      COATCHECK_TLS_CERT: join(directory, "certificates/authority.pem"),
+      COATCHECK_TLS_KEY: join(directory, "secrets/authority.key"),
+      COATCHECK_TLS_CLIENT_CA: join(directory, "certificates/ca.pem"),
+      COATCHECK_REDIS_URL: `redis://coatcheck:@127.0.0.1:${redisPort}`,
+      COATCHECK_REDIS_PASSWORD_FILE: join(directory, "secrets/redis-coatcheck.password"),
+      COATCHECK_JOURNAL_DIR: join(directory, journal),
+    }),
+  ];
+}
+
+function callerFile(options: SetupOptions, name: string): Entry {
+  const { directory, instances } = options;
+  return environmentFile(name, options, {
+    COATCHECK_TARGET: `ipv4:${instances.map(({ port }) => `127.0.0.1:${port}`).join(",")}`,
+    COATCHECK_CA: join(directory, "certificates/ca.pem"),
+    COATCHECK_CERT: join(directory, `certificates/${name}.pem`),
+    COATCHECK_CERT_KEY: join(directory, `secrets/${name}.key`),
+  });
+}
+
+/** Values have no quotes, because Docker would keep them. systemd keeps inner spaces without. */
+function environmentFile(
+  name: string,
+  { expiresAt }: SetupOptions,
+  variables: Readonly<Record<string, string>>,
+): Entry {
+  const lines = [
+    "# For coatcheck --env, docker run --env-file and EnvironmentFile in systemd.",
+    `# The trial certificates expire at ${expiresAt.toISOString()}.`,
+    ...Object.entries(variables).map((pair) => pair.join("=")),
+  ];
+  return { path: `${name}.env`, text: `${lines.join("\n")}\n` };
+}

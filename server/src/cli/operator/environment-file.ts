@@ -1,0 +1,43 @@
+import { Option } from "commander";
+
+import { nameOfSecretFile } from "../../base/small-file.js";
+import { cleanValue } from "../../configuration/spellings.js";
+import { CommandError, EXIT } from "./exit.js";
+import { readInput } from "./input.js";
+
+const FILE_BYTES_MAX = 64 * 1024;
+
+/**
+ * Returns the global option `--env`. Commander parses it before it reads the variables of other
+ * options. It is not called `--env-file`, because Node looks for that in a script's arguments too.
+ */
+export function environmentFileOption(): Option {
+  return new Option(
+    "--env <file>",
+    "read variables from a file of NAME=value lines; they override the environment, and you can repeat this option",
+  ).argParser((path) => {
+    Object.assign(process.env, readEnvironmentFile(path));
+    return path;
+  });
+}
+
+/**
+ * Reads the format that Docker and systemd share. Node's parser is not used, because it ends a
+ * value at a `#` and skips malformed lines.
+ */
+function readEnvironmentFile(path: string): Record<string, string> {
+  // With Docker, --env takes NAME=value, so the argument may be a secret.
+  const file = nameOfSecretFile(path, "the file in --env");
+  const lines = readInput(path, file, FILE_BYTES_MAX).split("\n");
+  const pairs = lines.flatMap((line, index) => {
+    if (/^\s*(#|$)/.test(line)) return [];
+    const [, name, value = ""] = /^\s*([A-Za-z_]\w*)=([^\0\ufffd]*)$/.exec(line) ?? [];
+    if (name !== undefined) return [[name, cleanValue(value)] as const];
+    // The line is not quoted, because it may contain a secret.
+    throw new CommandError(
+      EXIT.usage,
+      `Cannot use ${file}: line ${index + 1} must be NAME=value or a # comment, in UTF-8`,
+    );
+  });
+  return Object.fromEntries(pairs);
+}

@@ -1,0 +1,51 @@
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { type Invocation, nextCommands } from "#server/cli/init/next-commands.js";
+import { afterAll, expect, it } from "vitest";
+
+const folder = mkdtempSync(join(tmpdir(), "coatcheck-commands-"));
+const script = join(folder, "coatcheck.js");
+const [globalBin, projectBin] = [join(folder, "bin"), join(folder, "node_modules/.bin")];
+writeFileSync(script, "");
+for (const bin of [globalBin, projectBin]) {
+  mkdirSync(bin, { recursive: true });
+  symlinkSync(script, join(bin, "coatcheck"));
+}
+
+afterAll(() => {
+  rmSync(folder, { recursive: true });
+});
+
+function commandsOf(invocation: Partial<Invocation>, directory = "/app/trial"): readonly string[] {
+  const instances = [{ port: 1, healthPort: 2 }];
+  const setup = { directory, tenant: "acme", instances, redisPort: 3, hosts: [] };
+  const defaults = { script, cwd: "/app", env: {} };
+  return nextCommands({ ...setup, expiresAt: new Date(0) }, { ...defaults, ...invocation });
+}
+
+function under(manager: string): NodeJS.ProcessEnv {
+  return { PATH: projectBin, npm_config_user_agent: `${manager}/10.0.0 node/v22.12.0` };
+}
+
+it.each<[string, Partial<Invocation>]>([
+  ["coatcheck", { env: { PATH: globalBin } }],
+  ["npx --no-install coatcheck", { env: under("npm") }],
+  ["pnpm coatcheck", { env: under("pnpm") }],
+  ["yarn coatcheck", { env: under("yarn") }],
+  ["npm run coatcheck --", { script: "/app/server/src/cli/coatcheck.ts", env: under("npm") }],
+  ["node /npm/_npx/1/coatcheck", { script: "/npm/_npx/1/coatcheck", env: under("npm") }],
+  ["node '/my app/coatcheck.js'", { script: "/my app/coatcheck.js" }],
+])("starts an instance with %s if init was run that way", (name, invocation) => {
+  expect(commandsOf(invocation)[1]).toBe(`${name} serve --env trial/authority-1.env &`);
+});
+
+it.each([
+  ["/app/my trial", {}, "'my trial/redis.conf'"],
+  ["/app/-trial", {}, "/app/-trial/redis.conf"],
+  ["/etc/trial", {}, "/etc/trial/redis.conf"],
+  ["/app/trial", { INIT_CWD: "/app/docs" }, "/app/trial/redis.conf"],
+])("names a file in %s so that the user's shell finds it, with %j", (directory, env, path) => {
+  expect(commandsOf({ env }, directory)[0]).toBe(`redis-server ${path} &`);
+});
