@@ -114,10 +114,11 @@ export const ARROWS = {
     edge: ["base", "transport", "telemetry", "configuration"],
     "cli/probe": ["base", "session", "telemetry"],
     "cli/import": ["base", "store/redis/link", "codec"],
+    "cli/init": ["base"],
     "cli/operator": [
       ...["base", "store/redis/link", "store/redis/doctor", "transport", "configuration"],
       ...["configuration/environment", "codec", "audit", ".", "cli/probe"],
-      ...["cli/import", "telemetry", "edge", "session", "store", "store/redis"],
+      ...["cli/import", "cli/init", "telemetry", "edge", "session", "store", "store/redis"],
     ],
     cli: ["base", "transport", "configuration/environment", "cli/operator"],
   },

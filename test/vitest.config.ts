@@ -22,6 +22,7 @@ const SLOW = [
   ...["rpc/certificates", "rpc/commonjs", "rpc/demo", "rpc/heap", "rpc/main", "rpc/operator"],
   ...["rpc/flood", "rpc/probe", "rpc/production", "rpc/server-name", "web/tabs", "readme"],
   ...["redis/express-session", "redis/privacy"],
+  ...["redis/init", "rpc/init", "rpc/http-health"],
 ];
 
 /** Suites that wait for Redis failovers and frozen processes, which is too slow for CI. */

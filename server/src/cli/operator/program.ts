@@ -9,12 +9,15 @@ import { addArchiveCommands } from "./archive.js";
 import { addAuditCommand } from "./audit.js";
 import { addConfigurationCommands } from "./configuration.js";
 import { connect, type ConnectionOptions } from "./connection.js";
+import { addCreateSessionCommand } from "./create-session.js";
 import { addDoctorCommand } from "./doctor.js";
 import { addEdgeCommand } from "./edge.js";
+import { environmentFileOption } from "./environment-file.js";
 import { CommandError, EXIT, type ExitCode } from "./exit.js";
 import { HELP_FORMAT, paragraphs } from "./help.js";
 import { addImportCommand } from "./import.js";
 import { addIncidentCommands } from "./incident.js";
+import { addInitCommand } from "./init.js";
 import { addManySessionCommands, addReencryptCommand } from "./many-sessions.js";
 import type { Runner } from "./operator.js";
 import { createPrinter, type Printer } from "./print.js";
@@ -51,7 +54,7 @@ const EXIT_CODES =
   "unreachable, 4 serve found an unsafely configured Redis.";
 
 /** The commands that do not connect to an authority. */
-const LOCAL_COMMANDS = new Set(["serve", "doctor", "restore", "config", "archive"]);
+const LOCAL_COMMANDS = new Set(["init", "serve", "doctor", "restore", "config", "archive"]);
 
 /** Runs one command line and returns its exit code. Expected errors are printed on stderr. */
 export async function runOperator(args: readonly string[]): Promise<ExitCode> {
@@ -107,6 +110,7 @@ function createRoot(): Command {
     .addOption(new Option("--key <file>", "private key for --cert").env("COATCHECK_CERT_KEY"))
     .option("--tls", "connect with TLS, and trust the default root CAs unless --ca is set")
     .option("--plaintext", "allow a connection without TLS to a non-loopback address")
+    .addOption(environmentFileOption())
     .option("--json", "print results as JSON instead of tables")
     .addHelpText("after", paragraphs(SERVICE_KEY_HELP, EXIT_CODES))
     .configureHelp(HELP_FORMAT)
@@ -130,9 +134,11 @@ export function createProgram(): Command {
       connection.close();
     }
   };
+  addInitCommand(program, printer);
   addServeCommand(program);
   addEdgeCommand(program, authority);
   const sessions = addSessionCommands(program, run);
+  addCreateSessionCommand(sessions, run);
   addManySessionCommands(sessions, run);
   addReencryptCommand(sessions, run);
   addSubjectCommands(program, run);
