@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { ROOT } from "../../fixtures/child.js";
 
-const PAGES = ["docs/install.md", "examples/shop/README.md"];
+const PAGES = ["docs/install.md", "docs/quickstart.md", "examples/shop/README.md"];
 
 /** The shell lines that a page has under the comment `<!-- test: name -->`. */
 export function documentedLines(name: string): string {

@@ -13,6 +13,7 @@ import { verdictOf } from "./cell.js";
 import { INSTALL_CELLS } from "./install-cells.js";
 import { useLockedRegistry } from "./locked-registry.js";
 import { MANAGER_CELLS } from "./manager-cells.js";
+import { QUICKSTART_CELL } from "./quickstart-cell.js";
 import { README_CELLS } from "./readme-cells.js";
 import { RUNTIME_CELLS } from "./runtime-cells.js";
 import { Sandbox, shell } from "./sandbox.js";
@@ -30,6 +31,7 @@ const [part = 0, parts = 0] = values.part.split("/").map(Number);
 assert(part >= 1 && part <= parts, "--part must be like 2/12");
 const cells = [
   ...README_CELLS,
+  QUICKSTART_CELL,
   ...INSTALL_CELLS,
   ...MANAGER_CELLS,
   ...RUNTIME_CELLS,
