@@ -157,7 +157,10 @@ const PRODUCT_SYNTAX = [PLAIN_SECRET, ENVIRONMENT, NEW_DATE];
 /** Files → the syntax that they may not use. The last matching entry applies. */
 const FORBIDDEN_SYNTAX = {
   "server/src/**/*.ts": PRODUCT_SYNTAX,
-  "server/src/configuration/environment/read-environment.ts": [PLAIN_SECRET, NEW_DATE],
+  "server/src/configuration/environment/{read-environment,health-variables}.ts": [
+    PLAIN_SECRET,
+    NEW_DATE,
+  ],
   "client/src/**/*.ts": [...PRODUCT_SYNTAX, TOP_LEVEL_AWAIT, WALL_CLOCK],
   // These need the wall clock: JWT expiry, suspend detection, metrics, gRPC deadlines, login time
   // and cookie expiry.
