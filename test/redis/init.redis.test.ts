@@ -14,7 +14,9 @@ import { REDIS_PROGRAM } from "../../fixtures/redis-program.js";
 import { runOperator } from "../support/operator.js";
 
 function stopLater(child: Child): Child {
-  onTestFinished(async () => void (await child.kill()));
+  onTestFinished(async () => {
+    await child.kill();
+  });
   return child;
 }
 

@@ -23,7 +23,9 @@ async function get(address: string | undefined, path: string): Promise<string> {
 
 async function startServer(env: Environment): Promise<Child> {
   const child = startChild("server/src/main.ts", { env });
-  onTestFinished(async () => void (await child.kill()));
+  onTestFinished(async () => {
+    await child.kill();
+  });
   await child.waitForLine(/listens on/);
   return child;
 }

@@ -64,7 +64,10 @@ export async function createCa(validity: Validity): Promise<TrialCa> {
           new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
           new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage[usage]]),
           new x509.SubjectAlternativeNameExtension(
-            names.map((value) => ({ type: isIP(value) === 0 ? "dns" : "ip", value })),
+            names.map<x509.JsonGeneralName>((value) => ({
+              type: isIP(value) === 0 ? "dns" : "ip",
+              value,
+            })),
           ),
           await x509.SubjectKeyIdentifierExtension.create(own.publicKey),
           await x509.AuthorityKeyIdentifierExtension.create(keys.publicKey),

@@ -1,6 +1,7 @@
 import { Option } from "commander";
 
 import { nameOfSecretFile } from "../../base/small-file.js";
+import { setVariables } from "../../configuration/environment/read-environment.js";
 import { cleanValue } from "../../configuration/spellings.js";
 import { CommandError, EXIT } from "./exit.js";
 import { readInput } from "./input.js";
@@ -16,7 +17,7 @@ export function environmentFileOption(): Option {
     "--env <file>",
     "read variables from a file of NAME=value lines; they override the environment, and you can repeat this option",
   ).argParser((path) => {
-    Object.assign(process.env, readEnvironmentFile(path));
+    setVariables(readEnvironmentFile(path));
     return path;
   });
 }

@@ -5,6 +5,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { systemClock } from "../../base/clock.js";
 import { printable } from "../../base/printable.js";
+import { readLaunchVariables } from "../../configuration/environment/read-environment.js";
 import { tenantId } from "../../configuration/fields.js";
 import { nextCommands } from "../init/next-commands.js";
 import { planSetup, type SetupOptions } from "../init/plan-setup.js";
@@ -69,7 +70,7 @@ async function init(directory: string, flags: InitFlags, print: Printer): Promis
     throw error instanceof SetupError ? new CommandError(EXIT.failed, error.message) : error;
   }
   const [, script = ""] = process.argv;
-  const commands = nextCommands(setup, { script, cwd: process.cwd(), env: process.env });
+  const commands = nextCommands(setup, { script, cwd: process.cwd(), env: readLaunchVariables() });
   const expiry = setup.expiresAt.toISOString();
   if (flags.json === true) {
     print.one({ directory: setup.directory, certificates_expire_at: expiry, commands });
@@ -89,7 +90,11 @@ function toSetup(given: string, flags: InitFlags): SetupOptions {
   const { tenant, ports, redisPort, host: hosts, days } = flags;
   const directory = resolve(given);
   // systemd treats a backslash as an escape and Docker does not, so no spelling suits both.
-  if (given === "" || printable(directory) !== directory || (sep === "/" && /\\/.test(directory))) {
+  if (
+    given === "" ||
+    printable(directory) !== directory ||
+    (sep === "/" && directory.includes("\\"))
+  ) {
     throw new CommandError(
       EXIT.usage,
       "The directory must not be an empty string, and its full path must not contain a " +

@@ -238,6 +238,17 @@ export function readServiceKeySource(
   };
 }
 
+/** Sets variables in this process, replacing inherited values. */
+export function setVariables(variables: Readonly<Record<string, string>>): void {
+  Object.assign(process.env, variables);
+}
+
+/** Reads the variables that show how a shell or a package manager started this process. */
+export function readLaunchVariables(): NodeJS.ProcessEnv {
+  const { PATH, INIT_CWD, npm_config_user_agent } = process.env;
+  return { PATH, INIT_CWD, npm_config_user_agent };
+}
+
 /** Reads the three TLS variables, which only make sense together. */
 function readTls(variables: z.output<typeof schema>): TlsFiles | undefined {
   const {
