@@ -26,9 +26,10 @@ async function quickstart(sandbox: Sandbox): Promise<void> {
     `--redis-port ${await freePort()}`;
   const addresses = ports.map((port) => `127.0.0.1:${port}`);
   const folder = await sandbox.folderWith({});
-  // With -m, bash has job control as in a terminal.
-  const bash = spawn("bash", ["-m"], { cwd: folder });
+  const bash = spawn("bash", { cwd: folder });
   const terminal = new Child(bash, "the quickstart's shell");
+  // With job control, as in a terminal, `kill` also reaches the process that npx starts.
+  bash.stdin.write("set -m\n");
   try {
     bash.stdin.write([`${init} ${flags}`, ...rest, ""].join("\n"));
     const [, token = ""] = await terminal.waitForLine(/^token +(\S+)$/);
