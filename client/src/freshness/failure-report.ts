@@ -62,6 +62,7 @@ export class FailureReport {
   readonly #logger: Logger | undefined;
   readonly #failing = new Map<FreshnessCall, SessionAuthorityError>();
   #last: NotedFailure | undefined;
+  #syncedAt: Instant | undefined;
   #lastingSyncs = 0;
   #logged: FailureCause | undefined;
   #loggedAtMs: readonly number[] = [];
@@ -75,6 +76,11 @@ export class FailureReport {
   /** The last failure, even if the client has since recovered. */
   get last(): NotedFailure | undefined {
     return this.#last;
+  }
+
+  /** The time of the last successful Sync. */
+  get syncedAt(): Instant | undefined {
+    return this.#syncedAt;
   }
 
   /** The last Sync's error, if enough consecutive Syncs have failed for a persistent cause. */
@@ -95,7 +101,10 @@ export class FailureReport {
   /** Notes that a Sync was answered, or that the stream opened. */
   answered(call: FreshnessCall): void {
     this.#failing.delete(call);
-    if (call === "sync") this.#lastingSyncs = 0;
+    if (call === "sync") {
+      this.#lastingSyncs = 0;
+      this.#syncedAt = instantOf(this.#clock);
+    }
     this.#logState();
   }
 

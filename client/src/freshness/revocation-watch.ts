@@ -1,6 +1,6 @@
 import type { Clock } from "../base/clock.js";
 import { SessionAuthorityError, type FailureDetails } from "../base/errors.js";
-import { instantOf } from "../base/instant.js";
+import { type Instant, instantOf } from "../base/instant.js";
 import type { Logger } from "../base/logger.js";
 import type { Randomness } from "../base/random.js";
 import { PARTITION_COUNT } from "../base/revision.js";
@@ -111,6 +111,11 @@ export class RevocationWatch {
   /** The last failure of a Sync or of the stream; undefined if there was none. */
   get lastFailure(): NotedFailure | undefined {
     return this.#failures.last;
+  }
+
+  /** The time of the last successful Sync; undefined if there was none. */
+  get syncedAt(): Instant | undefined {
+    return this.#failures.syncedAt;
   }
 
   /** Returns the state of the cache as of now. */

@@ -11,6 +11,12 @@ import type { ValidationCounters } from "../validating/validation-counters.js";
 export interface ClientStatus extends Added<{
   /** The number of tenants whose sessions can be cached, or `"*"` for all tenants. */
   readonly coveredTenants: number | "*";
+  /**
+   * The time since the last successful Sync request, in milliseconds, or `undefined` before the
+   * first. A success proves that the authority is reachable, accepts this client's credentials and
+   * can read its store, even while incident mode has stopped caching.
+   */
+  readonly syncAgeMs: number | undefined;
   /** The sessions that the client tracks for `onEnded` listeners. */
   readonly awaitedEnds: {
     /** The number of sessions that are being tracked. */
@@ -140,6 +146,7 @@ export function readStatus(parts: StatusParts, now: Instant): ClientStatus {
     coveredTenants: watch.coverage.count,
     isStreaming: watch.isStreaming,
     silentForMs: lastHeardAt && ageMs(lastHeardAt, now),
+    syncAgeMs: watch.syncedAt && ageMs(watch.syncedAt, now),
     lastFailure: watch.lastFailure && readFailure(watch.lastFailure, now),
     entries: cache.size,
     tombstones: cache.tombstoneCount,
