@@ -17,13 +17,17 @@ import { LiveFile } from "../configuration/live-file.js";
 import { ConfigurationFileError } from "../configuration/read-file.js";
 import { createExposition } from "../telemetry/exposition.js";
 import { startMetricsServer } from "../telemetry/metrics-server.js";
+import { CertificateFiles, type TlsFiles } from "../transport/certificate-files.js";
+import { followCertificates } from "../transport/follow-certificates.js";
 import { Decider, type Gated } from "./decider.js";
 import { createExtAuthzServer } from "./ext-authz.js";
+import { authorityProblem, withHealth } from "./health.js";
 import { createHttpApi } from "./http-api.js";
 import { type Listener, listenGrpc, listenHttp } from "./listeners.js";
 import { readSettings } from "./settings.js";
 
-type Protocol = "http" | "grpc" | "metrics";
+const PROTOCOLS = ["http", "grpc", "metrics", "health"] as const;
+type Protocol = (typeof PROTOCOLS)[number];
 
 /** The options of an edge. */
 export interface EdgeOptions {
@@ -33,10 +37,9 @@ export interface EdgeOptions {
   readonly authority: Omit<SessionClientOptions, "tenantId" | "tenantIds" | "clientName">;
   /** The listen address of each protocol. A protocol without an address is not served. */
   readonly listen: Readonly<Partial<Record<Protocol, ListenAddress | undefined>>>;
-  /**
-   * Allows non-loopback addresses, although the edge has no TLS and does not authenticate the
-   * proxy.
-   */
+  /** The certificates of the HTTP and gRPC listeners, which are reloaded when they change. */
+  readonly tls?: TlsFiles | undefined;
+  /** Allows non-loopback addresses without mutual TLS. */
   readonly dangerousPlaintext?: boolean | undefined;
   readonly log: Log;
   readonly clock?: Clock;
@@ -45,7 +48,7 @@ export interface EdgeOptions {
 /** A running edge. */
 export interface Edge {
   readonly addresses: Readonly<Partial<Record<Protocol, string>>>;
-  /** Reloads the YAML file. If it is invalid, the current settings stay in effect. */
+  /** Reloads the YAML file and the listeners' certificates. An unusable file changes nothing. */
   reload(): void;
   close(): Promise<void>;
 }
@@ -54,11 +57,13 @@ export interface Edge {
 export class ListenError extends Error {}
 
 /**
- * Starts an edge, even if the authority is unreachable. Rejects with a `ConfigurationFileError` or
- * a `ListenError`.
+ * Starts an edge, even if the authority is unreachable. Rejects with a `ConfigurationFileError`, a
+ * `CertificateError` or a `ListenError`.
  */
 export async function startEdge(options: EdgeOptions): Promise<Edge> {
   const { log, clock = systemClock } = options;
+  refuseExposure(options);
+  const certificates = options.tls && new CertificateFiles(options.tls, log);
   const metrics = createExposition();
   const settings = followFile({
     ...options,
@@ -76,46 +81,99 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
     decider,
     publicKeys: async () => (await settings.current.signer?.publicKeys) ?? [],
   });
-  const listeners: Listener[] = [];
-  const addresses: Partial<Record<Protocol, string>> = {};
+  const listeners = new Map<Protocol, Listener>();
+  let closing: Promise<void> | undefined;
+
+  function readiness(): string | undefined {
+    if (closing !== undefined) return "shutting down";
+    const expiresAtMs = 1000 * (certificates?.expiries.get("server") ?? Infinity);
+    if (expiresAtMs <= clock.wallMs()) return "the certificate in --tls-cert has expired";
+    return authorityProblem(sessions.status());
+  }
 
   async function close(): Promise<void> {
     settings.stop();
-    await Promise.all(listeners.splice(0).map((listener) => listener.close()));
-    await sessions.close();
-  }
-
-  async function serve(protocol: Protocol, start: (listen: ListenAddress) => Promise<Listener>) {
-    const listen = options.listen[protocol];
-    if (listen === undefined) return;
-    const failed = `Cannot listen on ${listen.host}:${listen.port} (--${protocol})`;
-    if (!isLoopback(listen.host) && options.dangerousPlaintext !== true) {
-      throw new ListenError(
-        `${failed}: this is not a loopback address, and the edge has no TLS. ` +
-          "Run the edge on the same machine as its proxy, or pass --dangerous-plaintext.",
-      );
-    }
-    const listener = await start(listen).catch(() => {
-      throw new ListenError(
-        `${failed}: the port is in use or needs privileges, or this machine does not have that address.`,
-      );
-    });
-    listeners.push(listener);
-    addresses[protocol] = listener.address;
+    certificates?.stop();
+    const health = listeners.get("health");
+    // The health listener closes last, so that it reports the drain.
+    const draining = [...listeners.values()].filter((listener) => listener !== health);
+    await Promise.all(draining.map((listener) => listener.close()));
+    await Promise.all([sessions.close(), health?.close()]);
   }
 
   try {
-    await serve("http", (listen) => listenHttp(api, listen));
-    await serve("grpc", (listen) => listenGrpc(createExtAuthzServer(decider), listen));
-    await serve("metrics", (listen) => startMetricsServer({ metrics, listen, log }));
+    await listenAll(options, listeners, {
+      http: (listen) => listenHttp(withHealth(readiness, api), listen, certificates),
+      grpc: (listen) => listenGrpc(createExtAuthzServer(decider), listen, certificates),
+      metrics: (listen) =>
+        startMetricsServer({ metrics, listen, log, ...metricsTls(options, listen, certificates) }),
+      health: (listen) => listenHttp(withHealth(readiness), listen),
+    });
   } catch (error) {
     await close();
     throw error;
   }
   settings.start();
+  certificates?.start();
   // Connect before the first request. The SDK client logs connection failures itself.
   sessions.ready().catch(() => undefined);
-  return { addresses, reload: settings.reload.bind(settings), close };
+  return {
+    addresses: Object.fromEntries([...listeners].map(([name, { address }]) => [name, address])),
+    reload() {
+      settings.reload();
+      certificates?.reload();
+    },
+    close: () => (closing ??= close()),
+  };
+}
+
+/**
+ * Refuses a non-loopback address unless the edge authenticates its clients. Encryption is not
+ * enough: any client can choose a rule, claim an IP address and obtain a signed assertion (S-62).
+ */
+function refuseExposure({ listen, tls, dangerousPlaintext }: EdgeOptions): void {
+  if (tls?.clientCaPath !== undefined || dangerousPlaintext === true) return;
+  for (const protocol of PROTOCOLS) {
+    const address = listen[protocol];
+    if (protocol === "health" || address === undefined || isLoopback(address.host)) continue;
+    throw new ListenError(
+      `${cannotListen(protocol, address)}: this is not a loopback address, and the edge does not ` +
+        "authenticate its clients. Require client certificates with --tls-cert, --tls-key and " +
+        "--tls-client-ca, or pass --dangerous-plaintext if something else protects the port.",
+    );
+  }
+}
+
+/** Metrics use mutual TLS only if plaintext is not allowed on their address. */
+function metricsTls(
+  { dangerousPlaintext }: EdgeOptions,
+  { host }: ListenAddress,
+  certificates: CertificateFiles | undefined,
+): Pick<Parameters<typeof startMetricsServer>[0], "followCertificates"> {
+  if (certificates === undefined || isLoopback(host) || dangerousPlaintext === true) return {};
+  return { followCertificates: (apply) => followCertificates(certificates, apply) };
+}
+
+/** Starts a listener for each protocol that has an address, and adds it to `listeners`. */
+async function listenAll(
+  { listen }: EdgeOptions,
+  listeners: Map<Protocol, Listener>,
+  start: Record<Protocol, (listen: ListenAddress) => Promise<Listener>>,
+): Promise<void> {
+  for (const protocol of PROTOCOLS) {
+    const address = listen[protocol];
+    if (address === undefined) continue;
+    const listener = await start[protocol](address).catch(() => {
+      throw new ListenError(
+        `${cannotListen(protocol, address)}: the port is in use or needs privileges, or this machine does not have that address.`,
+      );
+    });
+    listeners.set(protocol, listener);
+  }
+}
+
+function cannotListen(protocol: Protocol, { host, port }: ListenAddress): string {
+  return `Cannot listen on ${host}:${port} (--${protocol})`;
 }
 
 /** Loads the YAML file. Each reload builds a new gate, and all gates share one SDK client. */

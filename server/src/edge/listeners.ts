@@ -1,6 +1,7 @@
 import { once } from "node:events";
-import { createServer, type RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
+import { createServer, type RequestListener, type Server as HttpServer } from "node:http";
+import { createServer as createTlsServer } from "node:https";
+import type { AddressInfo, Socket } from "node:net";
 
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
 
@@ -9,6 +10,8 @@ import { continueSmallBodies } from "../base/http-body.js";
 import type { ListenAddress } from "../base/listen-address.js";
 import { within } from "../base/within.js";
 import { bind } from "../transport/bind.js";
+import type { CertificateFiles } from "../transport/certificate-files.js";
+import { followCertificates } from "../transport/follow-certificates.js";
 
 /** A running server and its `host:port`. Closing it lets requests in flight finish. */
 export interface Listener {
@@ -36,12 +39,14 @@ const HTTP_OPTIONS = {
   keepAliveTimeout: 300_000,
 };
 
-/** Starts the HTTP listener. Rejects if it cannot bind the address. */
+/** Starts an HTTP listener, with TLS if it has certificates. Rejects if it cannot bind the address. */
 export async function listenHttp(
   answer: RequestListener,
   { host, port }: ListenAddress,
+  certificates?: CertificateFiles,
 ): Promise<Listener> {
-  const server = createServer(HTTP_OPTIONS, (request, response) => {
+  const server = certificates ? createHttpsServer(certificates) : createServer(HTTP_OPTIONS);
+  server.on("request", (request, response) => {
     if (!server.listening) response.setHeader("connection", "close");
     answer(request, response);
   });
@@ -60,9 +65,38 @@ export async function listenHttp(
   };
 }
 
-/** Starts the gRPC listener. Rejects if it cannot bind the address. */
-export async function listenGrpc(server: Server, listen: ListenAddress): Promise<Listener> {
-  const { address } = await bind(server, listen, ServerCredentials.createInsecure());
+/**
+ * Creates a server that follows the certificate files. After a change, each older connection ends
+ * with its next response, so that the proxy and the edge verify each other again.
+ */
+function createHttpsServer(certificates: CertificateFiles): HttpServer {
+  const server = createTlsServer({
+    ...HTTP_OPTIONS,
+    handshakeTimeout: HTTP_OPTIONS.headersTimeout,
+    requestCert: certificates.isMutual,
+    rejectUnauthorized: certificates.isMutual,
+  });
+  let current = new WeakSet<Socket>();
+  const release = followCertificates(certificates, (context) => {
+    server.setSecureContext(context);
+    current = new WeakSet();
+  });
+  return server
+    .on("secureConnection", (socket) => current.add(socket))
+    .on("request", (request, response) => {
+      if (!current.has(request.socket)) response.setHeader("connection", "close");
+    })
+    .on("close", release);
+}
+
+/** Starts the gRPC listener, with TLS if it has certificates. Rejects if it cannot bind. */
+export async function listenGrpc(
+  server: Server,
+  listen: ListenAddress,
+  certificates?: CertificateFiles,
+): Promise<Listener> {
+  const credentials = certificates?.credentials ?? ServerCredentials.createInsecure();
+  const { address } = await bind(server, listen, credentials);
   return {
     address,
     async close() {

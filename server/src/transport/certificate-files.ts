@@ -10,17 +10,17 @@ import { PemError, readPem } from "../base/pem.js";
 import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/small-file.js";
 
 /*
- * Loads the authority's TLS certificates from files, and reloads them when they change.
+ * Loads a server's TLS certificates from files, and reloads them when they change.
  *
  * The file provider of grpc-js passes on whatever it finds, so a certificate whose key has not been
  * written yet, or a briefly missing file, takes the listener down. This provider switches only to a
  * complete and consistent set, and keeps using the old one until then. Open connections keep their
- * certificates until they reach their maximum age.
+ * certificates.
  */
 
 /** The paths of the TLS files, all in PEM format. */
 export interface TlsFiles {
-  /** The authority's certificate, followed by any intermediate certificates. */
+  /** The server's certificate, followed by any intermediate certificates. */
   readonly certPath: string;
   readonly keyPath: string;
   /** The CA certificates for verifying clients. If set, every client must present a certificate. */
@@ -72,9 +72,14 @@ export class CertificateFiles implements experimental.CertificateProvider {
     tls.DEFAULT_MAX_VERSION = "TLSv1.3";
   }
 
+  /** True if every client must present a certificate. */
+  get isMutual(): boolean {
+    return this.#files.clientCaPath !== undefined;
+  }
+
   /** Server credentials that always use the most recently loaded certificates. */
   get credentials(): ServerCredentials {
-    const isMutual = this.#files.clientCaPath !== undefined;
+    const { isMutual } = this;
     // The types of grpc-js 1.14 swap the names of the two providers: the first one actually
     // supplies the identity. This object serves as both.
     return experimental.createCertificateProviderServerCredentials(

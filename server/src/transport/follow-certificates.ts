@@ -14,7 +14,8 @@ export function followCertificates(
   apply: (certificates: SecureContextOptions) => void,
 ): () => void {
   let identity: IdentityUpdate = null;
-  let authority: CaUpdate = null;
+  // Undefined until the provider has reported, and null if it has no client CA.
+  let authority: CaUpdate | undefined;
   function onIdentity(update: IdentityUpdate): void {
     identity = update;
     applyWhole();
@@ -24,11 +25,11 @@ export function followCertificates(
     applyWhole();
   }
   function applyWhole(): void {
-    if (identity !== null && authority !== null) {
+    if (identity !== null && authority !== undefined) {
       apply({
         cert: identity.certificate,
         key: identity.privateKey,
-        ca: authority.caCertificate,
+        ca: authority?.caCertificate,
       });
     }
   }

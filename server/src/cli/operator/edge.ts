@@ -4,6 +4,7 @@ import { type Command, Option } from "commander";
 
 import type { ListenAddress } from "../../base/listen-address.js";
 import { ConfigurationFileError } from "../../configuration/read-file.js";
+import { CertificateError, type TlsFiles } from "../../transport/certificate-files.js";
 import { type ConnectionOptions, readSecurity, readServiceKey } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import { listenArgument, untilStopped } from "./long-running.js";
@@ -12,6 +13,10 @@ interface EdgeFlags {
   readonly http: ListenAddress;
   readonly grpc?: ListenAddress;
   readonly metrics?: ListenAddress;
+  readonly health?: ListenAddress;
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly tlsClientCa?: string;
   readonly dangerousPlaintext?: boolean;
   readonly check?: boolean;
 }
@@ -40,8 +45,19 @@ export function addEdgeCommand(program: Command, authority: () => ConnectionOpti
       listenArgument,
     )
     .option(
+      "--health <address>",
+      "port or host:port that serves only /livez and /readyz, always as plain HTTP; off by default",
+      listenArgument,
+    )
+    .option("--tls-cert <file>", "certificate (PEM) for TLS on --http and --grpc")
+    .option("--tls-key <file>", "private key for --tls-cert")
+    .option(
+      "--tls-client-ca <file>",
+      "CA certificates (PEM) for verifying the proxy; every client must then present a certificate",
+    )
+    .option(
       "--dangerous-plaintext",
-      "allow listening on non-loopback addresses, although the edge has no TLS and does not authenticate the proxy",
+      "allow non-loopback addresses without --tls-client-ca, although the edge then does not authenticate the proxy",
     )
     .option("--check", "validate the YAML file and exit")
     .action(async (file: string, flags: EdgeFlags) => {
@@ -54,8 +70,9 @@ async function run(
   flags: EdgeFlags,
   connection: ConnectionOptions,
 ): Promise<void> {
-  const { dangerousPlaintext, check = false, ...addresses } = flags;
-  const listen = check ? {} : addresses;
+  const { dangerousPlaintext, check = false, http, grpc, metrics, health } = flags;
+  const listen = check ? {} : { http, grpc, metrics, health };
+  const tls = tlsFilesOf(flags);
   const serviceKey = readServiceKey();
   const authority = {
     target: connection.target,
@@ -70,10 +87,14 @@ async function run(
     configurationPath,
     authority,
     listen,
+    tls,
     dangerousPlaintext,
     log,
   }).catch((error: unknown) => {
-    const isUsageError = error instanceof ConfigurationFileError || error instanceof ListenError;
+    const isUsageError =
+      error instanceof ConfigurationFileError ||
+      error instanceof CertificateError ||
+      error instanceof ListenError;
     throw isUsageError ? new CommandError(EXIT.usage, error.message) : error;
   });
   if (check) {
@@ -88,4 +109,12 @@ async function run(
     await once(stop, "abort");
   });
   await edge.close();
+}
+
+function tlsFilesOf({ tlsCert, tlsKey, tlsClientCa }: EdgeFlags): TlsFiles | undefined {
+  if ((tlsCert ?? tlsKey ?? tlsClientCa) === undefined) return undefined;
+  if (tlsCert === undefined || tlsKey === undefined) {
+    throw new CommandError(EXIT.usage, "To serve TLS, pass both --tls-cert and --tls-key.");
+  }
+  return { certPath: tlsCert, keyPath: tlsKey, clientCaPath: tlsClientCa };
 }

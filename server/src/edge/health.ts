@@ -1,0 +1,39 @@
+import type { RequestListener } from "node:http";
+
+import type { ClientStatus } from "@coatcheck/client";
+
+import { answerHealth, type Readiness } from "../base/health-endpoints.js";
+import { endUnread, isChunked, isDeclaredTooLarge } from "../base/http-body.js";
+
+/** The shortest outage that makes the edge unready, so that a small bound does not cause flapping. */
+const OUTAGE_MIN_MS = 3_000;
+
+/**
+ * Returns why the edge cannot validate sessions, or undefined if it can.
+ *
+ * A successful Sync proves that the authority is reachable, accepts the edge's credentials and can
+ * read Redis. The state of the cache would be the wrong test: the edge also works while incident
+ * mode has stopped caching, and for most sessions while one shard of a Redis Cluster is down.
+ */
+export function authorityProblem(status: ClientStatus): string | undefined {
+  const { syncAgeMs = Infinity, maxStalenessMs, lastFailure } = status;
+  if (syncAgeMs <= Math.max(maxStalenessMs, OUTAGE_MIN_MS)) return undefined;
+  // The cause is one of the SDK's fixed codes, and never text from the peer.
+  return `cannot validate sessions: ${lastFailure?.cause ?? "waiting for the authority"}`;
+}
+
+/** Answers the health paths, and passes other requests to `next`, which by default refuses them. */
+export function withHealth(readiness: Readiness, next: RequestListener = refuse): RequestListener {
+  return (request, response) => {
+    const hasLargeBody = isDeclaredTooLarge(request) || isChunked(request);
+    if (hasLargeBody || !answerHealth(request, response, readiness)) next(request, response);
+  };
+}
+
+function refuse(...[request, response]: Parameters<RequestListener>): void {
+  if (isDeclaredTooLarge(request) || isChunked(request)) {
+    endUnread(response.writeHead(413, { connection: "close", "content-length": 0 }), "");
+  } else {
+    response.writeHead(404).end();
+  }
+}
