@@ -220,6 +220,19 @@ paths:
       description: Checks that the edge process is running. It succeeds even if the authority is unreachable.
       responses:
         "200": { description: The edge is running. }
+  /livez:
+    get:
+      operationId: liveness
+      description: Checks that the edge process is running. The --health listener serves it too.
+      responses:
+        "200": { description: The edge is running. }
+  /readyz:
+    get:
+      operationId: readiness
+      description: Checks that the edge can validate sessions. The --health listener serves it too.
+      responses:
+        "200": { description: The edge is ready for traffic. }
+        "503": { description: "The edge cannot validate sessions or is shutting down. The body names the cause in plain text." }
 components:
   securitySchemes:
     cookie: { type: apiKey, in: cookie, name: __Host-session }
