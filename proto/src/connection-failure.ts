@@ -35,6 +35,10 @@ export const CONNECTION_FAILURES = {
 /** The cause of a connection failure: a key of `CONNECTION_FAILURES`. */
 export type ConnectionFailure = keyof typeof CONNECTION_FAILURES;
 
+/** The description of `client-certificate-refused` if the client knows that it has expired. */
+export const CLIENT_CERTIFICATE_EXPIRED =
+  "this client's certificate has expired and must be renewed";
+
 /** Matches the grpc-js messages for a call that was never sent because it had no connection. */
 const NEVER_SENT =
   /No connection established|^Name resolution failed|No addresses resolved|^Failed to (?:parse|start HTTP\/2 stream) |Waiting for LB pick/;
@@ -46,6 +50,7 @@ const SENTENCES: readonly (readonly [part: RegExp, failure: ConnectionFailure])[
   [/^Deadline exceeded|ETIMEDOUT/, "connect-timeout"],
   [/ECONNREFUSED|ENOENT/, "connection-refused"],
   [/ENETUNREACH|EHOSTUNREACH|ENETDOWN|EHOSTDOWN|EADDRNOTAVAIL/, "no-route"],
+  [new RegExp(CLIENT_CERTIFICATE_EXPIRED), "client-certificate-refused"],
   // TLS alerts sent by the server, numbered as in RFC 8446.
   [/SSL alert number 116\b/, "client-certificate-required"],
   [/SSL alert number 4[2-9]\b/, "client-certificate-refused"],
@@ -66,4 +71,11 @@ const SENTENCES: readonly (readonly [part: RegExp, failure: ConnectionFailure])[
 export function connectionFailureOf(details: string): ConnectionFailure | undefined {
   if (!NEVER_SENT.test(details)) return undefined;
   return SENTENCES.find(([part]) => part.test(details))?.[1] ?? "connection-failed";
+}
+
+/** Describes a connection failure, given the `details` from which it was classified. */
+export function describeConnectionFailure(failure: ConnectionFailure, details = ""): string {
+  return details.includes(CLIENT_CERTIFICATE_EXPIRED)
+    ? CLIENT_CERTIFICATE_EXPIRED
+    : CONNECTION_FAILURES[failure];
 }

@@ -1,6 +1,8 @@
+export { explainExpiredCertificate, renewableCredentials } from "./client-certificates.js";
 export {
   CONNECTION_FAILURES,
   connectionFailureOf,
+  describeConnectionFailure,
   type ConnectionFailure,
 } from "./connection-failure.js";
 export type { Added, ClientClass, MessageFns, ServiceMethod } from "./contract-support.js";
