@@ -1,4 +1,4 @@
-import { X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import tls from "node:tls";
 
 import { experimental, type ServerCredentials } from "@grpc/grpc-js";
@@ -192,8 +192,9 @@ export function readIdentity(certPath: string, keyPath: string): { cert: Buffer;
   const cert = readCertificates(certPath);
   const key = readPemFile(keyPath, "PRIVATE KEY");
   try {
-    // Throws if the key does not match the certificate.
     tls.createSecureContext({ cert, key });
+    // OpenSSL compares the key only with a certificate of the same key type.
+    if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) throw new RangeError();
   } catch {
     throw new CertificateError(
       `Cannot use ${certPath} with ${keyPath}: the private key is unusable or does not match ` +
@@ -204,10 +205,10 @@ export function readIdentity(certPath: string, keyPath: string): { cert: Buffer;
 }
 
 /**
- * Rejects an expired certificate, which no client would accept. A certificate that is not yet valid
+ * Rejects an expired certificate, which no peer would accept. A certificate that is not yet valid
  * is allowed, because clocks differ and nothing would reload the file once it becomes valid.
  */
-function refuseExpired(cert: Buffer, path: string): void {
+export function refuseExpired(cert: Buffer, path: string): void {
   const { validTo } = new X509Certificate(cert);
   if (Date.parse(validTo) <= systemClock.wallMs()) {
     throw new CertificateError(

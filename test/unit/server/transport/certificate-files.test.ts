@@ -1,4 +1,4 @@
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate, generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -57,6 +57,15 @@ describe("PEM files", () => {
 
     expect(() => readIdentity(certPath, derKey)).toThrow("it is binary (DER or PKCS#12)");
     expect(() => readCertificates(derCert)).toThrow("it is binary (DER or PKCS#12)");
+  });
+
+  it("are refused if the key is of another type than the certificate's", () => {
+    const other = generateKeyPairSync("ed25519").privateKey.export({
+      type: "pkcs8",
+      format: "pem",
+    });
+
+    expect(() => readIdentity(certPath, write("other", other))).toThrow("does not match");
   });
 
   it("are logged as refused once, however often they are read", () => {
