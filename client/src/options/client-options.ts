@@ -65,6 +65,11 @@ export interface SessionClientOptions {
    * `caller-unknown` error says so.
    */
   readonly serviceKey?: ServiceKey;
+  /**
+   * The path of a file that contains the service key, instead of `serviceKey`. The SDK checks the
+   * file every second, and keeps the previous key while the file is unusable.
+   */
+  readonly serviceKeyFile?: string;
   /** The tenant that this client serves, 1 to 128 bytes. Pass either this or `tenantIds`. */
   readonly tenantId?: string;
   /**
@@ -144,6 +149,7 @@ export interface ResolvedOptions {
   readonly watchTarget: string;
   readonly credentials: ClientCredentials;
   readonly serviceKey: ServiceKey | undefined;
+  readonly serviceKeyFile: string | undefined;
   /**
    * The tenants to name in requests. An empty list means all tenants that the caller may access.
    */
@@ -206,10 +212,15 @@ const TENANTS: Kind<Tenants> = (given, option) => {
   return [...new Set(ids.map((id) => NAME(id, option)))];
 };
 
+const PATH = bytes(1, 4_096);
+
 const TLS: Shape<TlsCredentials> = {
   rootCertificates: buffer,
   privateKey: buffer,
   certificateChain: buffer,
+  rootCertificatesFile: PATH,
+  privateKeyFile: PATH,
+  certificateChainFile: PATH,
 };
 
 const CREDENTIALS: Kind<ClientCredentials> = (given, option) => {
@@ -218,11 +229,18 @@ const CREDENTIALS: Kind<ClientCredentials> = (given, option) => {
     throw wrongValue(option, '"plaintext" or an object with TLS certificates', given);
   }
   const tls = nested(TLS)(given, option);
-  if ((tls.privateKey === undefined) !== (tls.certificateChain === undefined)) {
-    const missing = tls.privateKey === undefined ? "privateKey" : "certificateChain";
+  for (const name of ["rootCertificates", "privateKey", "certificateChain"] as const) {
+    if (tls[name] !== undefined && tls[`${name}File`] !== undefined) {
+      throw cannotCombine(`${option}.${name}File`, `${option}.${name}`);
+    }
+  }
+  for (const form of ["", "File"] as const) {
+    const pair = [`privateKey${form}`, `certificateChain${form}`] as const;
+    const [missing, alsoMissing] = pair.filter((name) => tls[name] === undefined);
+    if (missing === undefined || alsoMissing !== undefined) continue;
     throw argumentError(
       option,
-      `Invalid ${option}: mutual TLS needs both privateKey and certificateChain, but ${missing} is missing`,
+      `Invalid ${option}: mutual TLS needs both ${pair.join(" and ")}, but ${missing} is missing`,
     );
   }
   return tls;
@@ -246,6 +264,7 @@ export const CLIENT: Shape<SessionClientOptions> = {
   watchTarget: text,
   credentials: CREDENTIALS,
   serviceKey: SERVICE_KEY,
+  serviceKeyFile: PATH,
   tenantId: NAME,
   tenantIds: TENANTS,
   clientName: NAME,
@@ -284,6 +303,9 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
   const { cacheEntriesMax: entriesMax = 100_000, maxStalenessMs = STALENESS_MAX_MS } = options;
   const randomness = options.randomness ?? systemRandomness;
   const clock = options.clock ?? systemClock;
+  if (options.serviceKey !== undefined && options.serviceKeyFile !== undefined) {
+    throw cannotCombine("serviceKeyFile", "serviceKey");
+  }
   if (options.transport === undefined) {
     for (const option of ["target", "watchTarget"] as const) {
       readArgument(options[option] ?? options.target, option, ADDRESS);
@@ -294,6 +316,7 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
     watchTarget: options.watchTarget ?? options.target,
     credentials: options.credentials ?? {},
     serviceKey: options.serviceKey,
+    serviceKeyFile: options.serviceKeyFile,
     tenantIds: tenantIdsOf(options),
     clientName: CLIENT.clientName(options.clientName, "clientName"),
     instanceId: CLIENT.instanceId(options.instanceId ?? randomness.requestId(), "instanceId"),
@@ -323,14 +346,13 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
   };
 }
 
+function cannotCombine(option: string, other: string): InvalidArgumentError {
+  return argumentError(option, `Cannot combine ${other} and ${option}. Pass only one of them`);
+}
+
 function tenantIdsOf({ tenantId, tenantIds }: SessionClientOptions): readonly string[] {
   if (tenantIds === undefined) return [CLIENT.tenantId(tenantId, "tenantId")];
-  if (tenantId !== undefined) {
-    throw argumentError(
-      "tenantIds",
-      "Cannot combine tenantId and tenantIds. Pass only one of them",
-    );
-  }
+  if (tenantId !== undefined) throw cannotCombine("tenantIds", "tenantId");
   return tenantIds === "*" ? [] : tenantIds;
 }
 

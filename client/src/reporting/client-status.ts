@@ -11,12 +11,6 @@ import type { ValidationCounters } from "../validating/validation-counters.js";
 export interface ClientStatus extends Added<{
   /** The number of tenants whose sessions can be cached, or `"*"` for all tenants. */
   readonly coveredTenants: number | "*";
-  /**
-   * The time since the last successful Sync request, in milliseconds, or `undefined` before the
-   * first. A success proves that the authority is reachable, accepts this client's credentials and
-   * can read its store, even while incident mode has stopped caching.
-   */
-  readonly syncAgeMs: number | undefined;
   /** The sessions that the client tracks for `onEnded` listeners. */
   readonly awaitedEnds: {
     /** The number of sessions that are being tracked. */
@@ -49,6 +43,12 @@ export interface ClientStatus extends Added<{
    * The last failure of a Sync request or the watch stream, even if the client has since recovered.
    */
   readonly lastFailure?: LastFailure | undefined;
+  /**
+   * The time since the last successful Sync request, in milliseconds, or `undefined` before the
+   * first. A success proves that the authority is reachable, accepts this client's credentials and
+   * can read its store, even while incident mode has stopped caching.
+   */
+  readonly syncAgeMs?: number | undefined;
   /** The number of cached sessions. */
   readonly entries: number;
   /** The number of sessions that the cache remembers as revoked. */

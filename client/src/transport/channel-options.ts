@@ -3,15 +3,16 @@ import {
   credentials,
   type ChannelCredentials,
   type ChannelOptions,
-  type ClientOptions,
   InterceptingCall,
+  type Interceptor,
   type Listener,
   status,
 } from "@grpc/grpc-js";
 
 /**
  * The certificates with which the client verifies the authority and, for mutual TLS, identifies
- * itself.
+ * itself. Name files to have them reloaded when they are renewed: the SDK checks them every second,
+ * and keeps the previous content while a file is unusable. Buffers cannot be replaced.
  */
 export interface TlsCredentials {
   /** The PEM root certificates to trust instead of the system's. */
@@ -20,6 +21,12 @@ export interface TlsCredentials {
   readonly privateKey?: Buffer;
   /** This service's PEM certificate chain, for mutual TLS. It requires `privateKey`. */
   readonly certificateChain?: Buffer;
+  /** The path of a file to use instead of `rootCertificates`. */
+  readonly rootCertificatesFile?: string;
+  /** The path of a file to use instead of `privateKey`. It requires `certificateChainFile`. */
+  readonly privateKeyFile?: string;
+  /** The path of a file to use instead of `certificateChain`. It requires `privateKeyFile`. */
+  readonly certificateChainFile?: string;
 }
 
 /**
@@ -100,7 +107,7 @@ export function directChannel(target: string): ChannelOptions {
   };
 }
 
-/** Builds the credentials of a channel. */
+/** Builds the credentials of a channel from the Buffers in `given`. */
 export function toChannelCredentials(given: ClientCredentials): ChannelCredentials {
   if (given === "plaintext") return credentials.createInsecure();
   const { rootCertificates, privateKey, certificateChain } = given;
@@ -144,19 +151,13 @@ const EXPLAIN_MISSING_KEY: Listener = {
  * Adds the service key to every call of a channel. It is sent as metadata because grpc-js refuses
  * call credentials on a plaintext connection, such as one to a local proxy that handles TLS.
  */
-export function withServiceKey(options: ClientOptions, key: ServiceKey | undefined): ClientOptions {
-  if (key === undefined) return options;
-  return {
-    ...options,
-    interceptors: [
-      (callOptions, nextCall) =>
-        new InterceptingCall(nextCall(callOptions), {
-          start: (metadata, listener, next) => {
-            const current = typeof key === "string" ? key : currentKey(key);
-            if (current !== undefined) metadata.set("authorization", `Bearer ${current}`);
-            next(metadata, current === undefined ? EXPLAIN_MISSING_KEY : listener);
-          },
-        }),
-    ],
-  };
+export function sendServiceKey(key: ServiceKey): Interceptor {
+  return (callOptions, nextCall) =>
+    new InterceptingCall(nextCall(callOptions), {
+      start: (metadata, listener, next) => {
+        const current = typeof key === "string" ? key : currentKey(key);
+        if (current !== undefined) metadata.set("authorization", `Bearer ${current}`);
+        next(metadata, current === undefined ? EXPLAIN_MISSING_KEY : listener);
+      },
+    });
 }

@@ -2,20 +2,15 @@ import { RevocationServiceClient, SessionServiceClient } from "@coatcheck/proto"
 import type { ChannelCredentials, Client as GrpcClient, ClientOptions } from "@grpc/grpc-js";
 import type { Tracer } from "@opentelemetry/api";
 
-import type { Clock } from "../base/clock.js";
-import type { Logger } from "../base/logger.js";
 import type { Randomness } from "../base/random.js";
 import {
-  type ClientCredentials,
   directChannel,
   OWN_CHANNEL,
-  type ServiceKey,
   SHARED_CHANNEL,
   SINGLE_CHANNEL,
-  toChannelCredentials,
   WIDE_WINDOW,
-  withServiceKey,
 } from "./channel-options.js";
+import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.js";
 import { DialBudget, Ejector } from "./ejector.js";
 import { OpenCalls } from "./open-calls.js";
 import { RedialingChannel } from "./redialing-channel.js";
@@ -23,17 +18,13 @@ import { RetryBudget } from "./retry.js";
 import type { CallParts } from "./unary-call.js";
 
 /** The address of the authority, and the clock and randomness of the transport. */
-export interface RouteOptions {
+export interface RouteOptions extends SecurityOptions {
   /** Any gRPC name: `dns:///authority.internal:7443`, `ipv4:10.0.0.1:7443,10.0.0.2:7443`. */
   readonly target: string;
   /** The gRPC name that the stream goes to. */
   readonly watchTarget: string;
-  readonly credentials: ClientCredentials;
-  readonly serviceKey: ServiceKey | undefined;
-  readonly clock: Clock;
   readonly randomness: Randomness;
   readonly tracer?: Tracer | undefined;
-  readonly logger?: Logger | undefined;
 }
 
 /** The callbacks through which calls in flight learn that their channel was replaced. */
@@ -112,6 +103,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
       listener.onWatchMoved();
     },
   });
+  factory.watchFiles();
   return {
     calls: { ...calls, tracer, logger },
     revocations: { ...revocations, tracer },
@@ -136,19 +128,25 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
 class RouteFactory {
   readonly dials: DialBudget;
   readonly #options: RouteOptions;
-  readonly #credentials: ChannelCredentials;
+  readonly #security: ChannelSecurity;
   readonly #budget = new RetryBudget();
   readonly #open = new OpenCalls();
   readonly #opened: { close(): void }[] = [];
 
   constructor(options: RouteOptions) {
     this.#options = options;
-    this.#credentials = toChannelCredentials(options.credentials);
+    this.#security = openSecurity(options);
     this.dials = new DialBudget(options.clock);
   }
 
   client<Client>(Class: ClientClass<Client>, target: string, options: ClientOptions): Client {
-    return new Class(target, this.#credentials, withServiceKey(options, this.#options.serviceKey));
+    const { credentials, interceptors } = this.#security;
+    return new Class(target, credentials, { ...options, interceptors });
+  }
+
+  /** Starts reloading the files of the credentials. */
+  watchFiles(): void {
+    for (const files of this.#security.files) files.watch(this.#options);
   }
 
   open<Client extends GrpcClient>(route: Route<Client>): CallParts<Client> {
@@ -180,7 +178,7 @@ class RouteFactory {
   }
 
   close(): void {
-    for (const each of this.#opened) each.close();
+    for (const each of [...this.#opened, ...this.#security.files]) each.close();
     this.#open.endAll();
   }
 }

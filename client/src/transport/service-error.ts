@@ -1,6 +1,7 @@
 import {
   CONNECTION_FAILURES,
   connectionFailureOf,
+  describeConnectionFailure,
   ErrorInfo,
   RetryInfo,
   Status,
@@ -161,7 +162,7 @@ export function fromUnsentCall(method: string, error: ServiceError): SessionAuth
   const { code, details } = error;
   if (code === Code.DEADLINE_EXCEEDED) return neverConnected(method, "connect-timeout");
   const recognized = connectionFailureOf(details);
-  if (recognized !== undefined) return neverConnected(method, recognized);
+  if (recognized !== undefined) return neverConnected(method, recognized, details);
   // This happens, for example, to a call that was queued on a channel when the channel was
   // replaced.
   if (code === Code.UNAVAILABLE) return neverConnected(method, "connection-failed");
@@ -176,11 +177,12 @@ export function fromUnsentCall(method: string, error: ServiceError): SessionAuth
 export function neverConnected(
   method: string,
   connectionFailure: ConnectionFailure,
+  details?: string,
 ): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: connectionFailure === "connect-timeout" ? "timeout" : "unreachable",
     applied: "no",
-    message: `${method} failed: ${CONNECTION_FAILURES[connectionFailure]}`,
+    message: `${method} failed: ${describeConnectionFailure(connectionFailure, details)}`,
     retryable: true,
     connectionFailure,
   });

@@ -1,0 +1,82 @@
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { createSecureContext } from "node:tls";
+
+import type { Clock } from "../base/clock.js";
+import { type TlsCredentials, toServiceKey } from "./channel-options.js";
+import { LiveFiles, NamedFile } from "./live-files.js";
+
+/** A certificate chain and its key. */
+export type Identity = Required<Pick<TlsCredentials, "certificateChain" | "privateKey">>;
+
+const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
+
+/** Reads `rootCertificatesFile`. Throws an `InvalidArgumentError` if it is unusable. */
+export function openRoots(path: string): LiveFiles<Buffer> {
+  const file = new NamedFile("credentials.rootCertificatesFile", path);
+  return new LiveFiles([file], () => readCertificates(file));
+}
+
+/** Reads a certificate and its key. Throws an `InvalidArgumentError` if they are unusable. */
+export function openIdentity(
+  chainPath: string,
+  keyPath: string,
+  clock: Clock,
+): LiveFiles<Identity> {
+  const chain = new NamedFile("credentials.certificateChainFile", chainPath);
+  const key = new NamedFile("credentials.privateKeyFile", keyPath);
+  return new LiveFiles([chain, key], (isRenewal) => {
+    const certificateChain = readCertificates(chain);
+    const privateKey = Buffer.from(key.read());
+    if (!privateKey.includes("PRIVATE KEY-----"))
+      throw key.unusable("it has no private key in PEM");
+    let certificate: X509Certificate;
+    try {
+      createSecureContext({ cert: certificateChain, key: privateKey });
+      certificate = new X509Certificate(certificateChain);
+      // OpenSSL compares the key only with a certificate of the same key type.
+      if (!certificate.checkPrivateKey(createPrivateKey(privateKey))) throw new RangeError();
+    } catch {
+      throw key.unusable("the key is damaged or encrypted, or does not match the certificate");
+    }
+    // At startup there is no better certificate to keep, and a renewal may be about to arrive.
+    if (isRenewal) refuseOutOfDate(chain, certificate, clock.wallMs());
+    return { certificateChain, privateKey };
+  });
+}
+
+/** Reads `serviceKeyFile`. Throws an `InvalidArgumentError` if it is unusable. */
+export function openServiceKey(path: string): LiveFiles<string> {
+  const file = new NamedFile("serviceKeyFile", path);
+  return new LiveFiles([file], () => {
+    const key = toServiceKey(file.read());
+    if (key !== undefined) return key;
+    throw file.unusable("it must contain 43 to 128 printable ASCII characters without spaces");
+  });
+}
+
+/** Refuses a damaged certificate, because Node would silently ignore it and all that follow. */
+function readCertificates(file: NamedFile): Buffer {
+  const pem = file.read();
+  if (!pem.includes("CERTIFICATE-----")) throw file.unusable("it has no certificate in PEM");
+  const whole = (pem.match(CERTIFICATE) ?? []).filter(isCertificate);
+  if (whole.length < pem.split("BEGIN CERTIFICATE").length - 1) {
+    throw file.unusable("it contains a truncated or invalid certificate");
+  }
+  return Buffer.from(pem);
+}
+
+function isCertificate(pem: string): boolean {
+  try {
+    return new X509Certificate(pem).raw.length > 0;
+  } catch {
+    return false;
+  }
+}
+
+function refuseOutOfDate(file: NamedFile, certificate: X509Certificate, nowMs: number): void {
+  const { validFrom, validTo } = certificate;
+  if (Date.parse(validTo) <= nowMs) throw file.unusable(`the certificate expired at ${validTo}`);
+  if (Date.parse(validFrom) > nowMs) {
+    throw file.unusable(`the certificate is not valid until ${validFrom}`);
+  }
+}
