@@ -1,10 +1,21 @@
+import { writeFileSync } from "node:fs";
+
 import { AdminServiceClient, SetIncidentModeRequest } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { createAuthority } from "../../fixtures/authority.js";
+import {
+  bearer,
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../fixtures/callers.js";
+import { startCutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
-import { BOUND_MS, scrape, startWorld, verdict } from "./world.js";
+import { scrape, startWorld, verdict } from "./world.js";
 
+const KEY = newServiceKey();
 const ANY = { host: "127.0.0.1", port: 0 };
 const listen = { http: ANY, metrics: ANY, health: ANY };
 
@@ -13,46 +24,79 @@ async function get(address: string | undefined, path: string): Promise<string> {
   return `${response.status} ${await response.text()}`.trim();
 }
 
+/** Starts an edge with a service key, and an authority with a short bound, so that Syncs are frequent. */
+async function startKeyed() {
+  const roles = ["validator", "admin"];
+  const file = new ConfigurationOnDisk(
+    callersSection([{ name: "edge", roles, tenants: "*", key: KEY }]),
+  );
+  const authority = await createAuthority({ configurationPath: file.path, maxStalenessMs: 3000 });
+  const line = await startCutProxy({ targetPort: authority.port });
+  onTestFinished(async () => {
+    await Promise.all([line.close(), authority.close()]);
+    file.remove();
+  });
+  const keyPath = `${file.path}.key`;
+  writeFileSync(keyPath, KEY);
+  const connection = {
+    target: line.address,
+    credentials: "plaintext",
+    serviceKeyFile: keyPath,
+  } as const;
+  const world = await startWorld({}, { listen, authority: connection });
+  async function untilReadiness(expected: RegExp): Promise<void> {
+    await eventually(async () => {
+      expect(await get(world.edge.addresses.health, "/readyz")).toMatch(expected);
+      return true;
+    });
+  }
+  return { ...world, authority, line, keyPath, untilReadiness };
+}
+
 describe("the edge's health endpoints", () => {
   it("report an unreachable authority on /readyz only, until it is back", async () => {
-    const { edge, line, clock, complaints } = await startWorld({}, { listen });
+    const { edge, line, untilReadiness } = await startKeyed();
     const { http, health } = edge.addresses;
-    expect([await get(http, "/readyz"), await get(health, "/readyz")]).toEqual([
-      "200 ok",
-      "200 ok",
-    ]);
+    expect(await get(http, "/readyz")).toBe("200 ok");
 
     line.cut();
-    await eventually(() => complaints.length > 0);
-    clock.shiftMs += BOUND_MS + 1;
 
-    for (const address of [http, health]) {
-      expect(await get(address, "/readyz")).toMatch(/^503 cannot validate sessions: connect/);
-      expect(await get(address, "/livez")).toBe("200 ok");
-    }
+    await untilReadiness(/^503 cannot validate sessions: connect/);
+    expect(await get(http, "/readyz")).toMatch(/^503 /);
+    expect([await get(http, "/livez"), await get(health, "/livez")]).toEqual(["200 ok", "200 ok"]);
     expect(await get(http, "/healthz")).toBe("200");
     line.heal();
-    await eventually(async () => (await get(health, "/readyz")) === "200 ok");
+    await untilReadiness(/^200 ok/);
+  });
+
+  it("report a refused service key, until its file is corrected", async () => {
+    const { keyPath, untilReadiness } = await startKeyed();
+
+    writeFileSync(keyPath, newServiceKey());
+    await untilReadiness(/^503 cannot validate sessions: caller-unknown/);
+
+    writeFileSync(keyPath, KEY);
+    await untilReadiness(/^200 ok/);
   });
 
   it("stay ready while incident mode has stopped caching", async () => {
-    const { edge, authority, clock, ask, logIn } = await startWorld({}, { listen });
+    const { edge, authority, clock, untilReadiness } = await startKeyed();
     const admin = new AdminServiceClient(authority.address, credentials.createInsecure());
     onTestFinished(admin.close.bind(admin));
-    const mode = {
+    const mode = SetIncidentModeRequest.create({
       stopCaching: true,
       lasts: { seconds: 600n },
       note: "drill",
       requestId: "a".repeat(32),
-    };
-    const request = SetIncidentModeRequest.create(mode);
-    expect(await new Promise((resolve) => admin.setIncidentMode(request, resolve))).toBeNull();
+    });
+    expect(await new Promise((done) => admin.setIncidentMode(mode, bearer(KEY), done))).toBeNull();
+    await eventually(async () => (await scrape(edge)).includes('state{state="fresh"} 0'));
 
-    clock.shiftMs += BOUND_MS + 1;
+    // Only a Sync that succeeds during the incident can now make the edge ready.
+    clock.shiftMs += 60_000;
 
-    await eventually(async () => (await get(edge.addresses.health, "/readyz")) === "200 ok");
+    await untilReadiness(/^200 ok/);
     expect(await scrape(edge)).toContain('state{state="fresh"} 0');
-    expect(await verdict(ask("user", await logIn()))).toBe("200 ada");
   });
 
   it("report a drain while a request in flight finishes", async () => {

@@ -1,8 +1,11 @@
 import { X509Certificate } from "node:crypto";
 import { copyFileSync } from "node:fs";
 import { Agent, get, type RequestOptions } from "node:https";
+import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 
+import { silentLog } from "#server/base/log.js";
+import { startEdge } from "#server/edge/edge.js";
 import { omitIpServerName } from "@coatcheck/proto";
 import { Client, credentials, status } from "@grpc/grpc-js";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
@@ -102,10 +105,30 @@ describe("an edge with TLS", () => {
     expect(await response.text()).toBe("the certificate in --tls-cert has expired\n");
   });
 
+  it("may listen on other addresses with a client CA, which then protects the metrics too", async () => {
+    // This spelling of 127.0.0.1 does not count as loopback.
+    const exposed = { host: "127.1", port: 0 };
+    const own = ca.issue(SERVER);
+    const { folder, line } = await startWorld();
+    const edge = await startEdge({
+      configurationPath: join(folder, "edge.yaml"),
+      authority: { target: line.address, credentials: "plaintext" },
+      listen: { http: exposed, metrics: exposed, health: exposed },
+      tls: { ...own, clientCaPath: ca.path },
+      log: silentLog,
+    });
+    onTestFinished(() => edge.close());
+
+    for (const address of [edge.addresses.http, edge.addresses.metrics]) {
+      expect(await overHttps(address, proxy)).toBe(serialOf(own));
+      expect(await overHttps(address)).toBe("refused");
+    }
+  });
+
   it.each(["http", "grpc", "metrics"])(
     "refuses a non-loopback --%s without a client CA (S-62)",
     async (protocol) => {
-      const exposed = { [protocol]: { host: "0.0.0.0", port: 0 } };
+      const exposed = { [protocol]: { host: "127.1", port: 0 } };
 
       await expect(startWorld({}, { listen: exposed, tls: ca.issue(SERVER) })).rejects.toThrow(
         "Require client certificates with --tls-cert, --tls-key and --tls-client-ca",

@@ -11,6 +11,7 @@ import {
 import { SessionGate } from "@coatcheck/client/http";
 
 import { type Clock, systemClock } from "../base/clock.js";
+import { startHealthListener } from "../base/health-listener.js";
 import { isLoopback, type ListenAddress } from "../base/listen-address.js";
 import type { Log } from "../base/log.js";
 import { LiveFile } from "../configuration/live-file.js";
@@ -107,7 +108,7 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
       grpc: (listen) => listenGrpc(createExtAuthzServer(decider), listen, certificates),
       metrics: (listen) =>
         startMetricsServer({ metrics, listen, log, ...metricsTls(options, listen, certificates) }),
-      health: (listen) => listenHttp(withHealth(readiness), listen),
+      health: (listen) => startHealthListener(listen, readiness),
     });
   } catch (error) {
     await close();

@@ -3,7 +3,7 @@ import type { RequestListener } from "node:http";
 import type { ClientStatus } from "@coatcheck/client";
 
 import { answerHealth, type Readiness } from "../base/health-endpoints.js";
-import { endUnread, isChunked, isDeclaredTooLarge } from "../base/http-body.js";
+import { isChunked, isDeclaredTooLarge } from "../base/http-body.js";
 
 /** The shortest outage that makes the edge unready, so that a small bound does not cause flapping. */
 const OUTAGE_MIN_MS = 3_000;
@@ -22,18 +22,11 @@ export function authorityProblem(status: ClientStatus): string | undefined {
   return `cannot validate sessions: ${lastFailure?.cause ?? "waiting for the authority"}`;
 }
 
-/** Answers the health paths, and passes other requests to `next`, which by default refuses them. */
-export function withHealth(readiness: Readiness, next: RequestListener = refuse): RequestListener {
+/** Answers the health paths on the main listener, and passes other requests to `next`. */
+export function withHealth(readiness: Readiness, next: RequestListener): RequestListener {
   return (request, response) => {
+    // `next` limits the size of a body.
     const hasLargeBody = isDeclaredTooLarge(request) || isChunked(request);
     if (hasLargeBody || !answerHealth(request, response, readiness)) next(request, response);
   };
-}
-
-function refuse(...[request, response]: Parameters<RequestListener>): void {
-  if (isDeclaredTooLarge(request) || isChunked(request)) {
-    endUnread(response.writeHead(413, { connection: "close", "content-length": 0 }), "");
-  } else {
-    response.writeHead(404).end();
-  }
 }

@@ -1,9 +1,15 @@
+import { statSync } from "node:fs";
+
+import type { SessionClientOptions } from "@coatcheck/client";
 import {
   AdminServiceClient,
-  CONNECTION_FAILURES,
+  type ConnectionFailure,
   connectionFailureOf,
+  describeConnectionFailure,
   ErrorInfo,
+  explainExpiredCertificate,
   omitIpServerName,
+  renewableCredentials,
   RetryInfo,
   SessionServiceClient,
   Status,
@@ -21,6 +27,7 @@ import {
 } from "@grpc/grpc-js";
 
 import { systemClock } from "../../base/clock.js";
+import type { FileWatch } from "../../base/file-watch.js";
 import { isLoopback } from "../../base/listen-address.js";
 import { sleep } from "../../base/sleep.js";
 import { ceilMillis } from "../../codec/convert.js";
@@ -29,10 +36,12 @@ import {
   CertificateError,
   readCertificates,
   readIdentity,
+  refuseExpired,
 } from "../../transport/certificate-files.js";
 import { COMMAND_DEADLINE_MS } from "./deadlines.js";
 import { CommandError, EXIT, exitCodeOf } from "./exit.js";
 import { readInput } from "./input.js";
+import { onRenewal } from "../../base/renewal.js";
 
 /** The authority's address and the paths of the TLS files. No secret is a command argument. */
 export interface ConnectionOptions {
@@ -44,14 +53,15 @@ export interface ConnectionOptions {
   readonly plaintext?: boolean;
 }
 
+/** The PEM data for TLS. */
+interface Pems {
+  readonly rootCertificates?: Buffer;
+  readonly privateKey?: Buffer;
+  readonly certificateChain?: Buffer;
+}
+
 /** The PEM data for TLS, or `plaintext`, in the format of the SDK's `credentials` option. */
-type Security =
-  | "plaintext"
-  | {
-      readonly rootCertificates?: Buffer;
-      readonly privateKey?: Buffer;
-      readonly certificateChain?: Buffer;
-    };
+type Security = "plaintext" | Pems;
 
 /** The gRPC clients that one command uses to call the authority. */
 export interface Connection {
@@ -59,7 +69,7 @@ export interface Connection {
   readonly admin: AdminServiceClient;
   /** The authority's address, for error messages. */
   readonly target: string;
-  /** Carries the service key, if there is one. */
+  /** Carries the current service key, if there is one. */
   readonly metadata: Metadata;
   close(): void;
 }
@@ -84,13 +94,20 @@ const CHANNEL = {
   "grpc.max_reconnect_backoff_ms": 1000,
 };
 
-/** Creates the gRPC clients, which connect on their first call. */
+/**
+ * Creates the gRPC clients, which connect on their first call. They follow renewals of the TLS
+ * files and of the service key's file until they are closed.
+ */
 export function connect(options: ConnectionOptions): Connection {
-  const channel = channelCredentials(options);
-  const metadata = callerMetadata();
+  const tls = followTls(options);
+  const { metadata, ...key } = followServiceKey();
+  const channel = {
+    ...CHANNEL,
+    interceptors: [explainExpiredCertificate(tls.certificate, systemClock)],
+  };
   const { target } = options;
-  const sessions = new (onOwnGrpc(SessionServiceClient))(target, channel, CHANNEL);
-  const admin = new (onOwnGrpc(AdminServiceClient))(target, channel, CHANNEL);
+  const sessions = new (onOwnGrpc(SessionServiceClient))(target, tls.credentials, channel);
+  const admin = new (onOwnGrpc(AdminServiceClient))(target, tls.credentials, channel);
   return {
     sessions,
     admin,
@@ -98,7 +115,33 @@ export function connect(options: ConnectionOptions): Connection {
     metadata,
     close: () => {
       for (const client of [sessions, admin]) client.close();
+      for (const watch of [tls, key]) watch.stop();
     },
+  };
+}
+
+/**
+ * Returns the SDK options for the same connection. They name the files, so that the SDK follows
+ * renewals. Throws a `CommandError` as `readSecurity` and `readServiceKey` do.
+ */
+export function sdkOptions(
+  options: ConnectionOptions,
+  readKey = readServiceKey,
+): Pick<SessionClientOptions, "target" | "credentials" | "serviceKey" | "serviceKeyFile"> {
+  const { target, ca, cert, key } = options;
+  const isPlaintext = readSecurity(options) === "plaintext";
+  const serviceKey = readKey();
+  const serviceKeyFile = renewableKeyFile();
+  const files = {
+    ...(ca !== undefined && { rootCertificatesFile: ca }),
+    ...(cert !== undefined && { certificateChainFile: cert }),
+    ...(key !== undefined && { privateKeyFile: key }),
+  };
+  return {
+    target,
+    credentials: isPlaintext ? "plaintext" : files,
+    ...(serviceKey !== undefined &&
+      (serviceKeyFile === undefined ? { serviceKey } : { serviceKeyFile })),
   };
 }
 
@@ -152,7 +195,7 @@ export function toCommandError(error: ServiceError, target: string): CommandErro
 
 /** The parts of a failed call that its message shows. */
 interface CallFailure extends Pick<ServiceError, "code" | "details"> {
-  readonly failure: keyof typeof CONNECTION_FAILURES | undefined;
+  readonly failure: ConnectionFailure | undefined;
   /** The name of the `ErrorReason`, or an empty string. */
   readonly reason: string;
 }
@@ -166,7 +209,7 @@ export function failureToCommandError(parts: CallFailure, target: string): Comma
   const why =
     failure === undefined
       ? inOneLine(details)
-      : `${CONNECTION_FAILURES[failure]} (--target ${shownTarget(target)})${advice}`;
+      : `${describeConnectionFailure(failure, details)} (--target ${shownTarget(target)})${advice}`;
   return new CommandError(exitCodeOf(code), `${label}: ${why}`);
 }
 
@@ -230,7 +273,7 @@ function hostsOf(target: string): readonly string[] {
   return addresses.map((address) => /^\[?([^\]]*?)\]?(?::\d+)?$/.exec(address)?.[1] ?? address);
 }
 
-function readTls({ ca, cert, key }: ConnectionOptions): Security {
+function readTls({ ca, cert, key }: ConnectionOptions): Pems {
   try {
     const root = ca === undefined ? {} : { rootCertificates: readCertificates(ca) };
     if (cert === undefined || key === undefined) return root;
@@ -242,10 +285,34 @@ function readTls({ ca, cert, key }: ConnectionOptions): Security {
   }
 }
 
-function channelCredentials(options: ConnectionOptions): ChannelCredentials {
+/** The credentials of a channel, and the client certificate that they currently present. */
+interface LiveTls extends FileWatch {
+  readonly credentials: ChannelCredentials;
+  readonly certificate: () => Buffer | undefined;
+}
+
+function followTls(options: ConnectionOptions): LiveTls {
+  const { ca, cert, key } = options;
   const security = readSecurity(options);
-  if (security === "plaintext") return credentials.createInsecure();
-  const { rootCertificates = null, privateKey = null, certificateChain = null } = security;
+  let pems = security === "plaintext" ? {} : security;
+  let current = security === "plaintext" ? credentials.createInsecure() : sslCredentials(pems);
+  const watch = onRenewal([ca, cert, key], () => {
+    const next = readTls(options);
+    if (next.certificateChain && cert) refuseExpired(next.certificateChain, cert);
+    [pems, current] = [next, sslCredentials(next)];
+  });
+  return {
+    ...watch,
+    credentials: security === "plaintext" ? current : renewableCredentials(() => current),
+    certificate: () => pems.certificateChain,
+  };
+}
+
+function sslCredentials({
+  rootCertificates,
+  privateKey,
+  certificateChain,
+}: Pems): ChannelCredentials {
   return omitIpServerName(credentials.createSsl(rootCertificates, privateKey, certificateChain));
 }
 
@@ -267,9 +334,25 @@ export function readServiceKey(): string | undefined {
   return key === "" ? undefined : key;
 }
 
-function callerMetadata(): Metadata {
+/** Returns the path of the service key's file, unless it is a pipe, which can be read only once. */
+function renewableKeyFile(): string | undefined {
+  const { path = "" } = readServiceKeySource();
+  return path !== "" && statSync(path, { throwIfNoEntry: false })?.isFile() ? path : undefined;
+}
+
+function followServiceKey(): FileWatch & { readonly metadata: Metadata } {
   const metadata = new Metadata();
-  const key = readServiceKey();
-  if (key !== undefined) metadata.set("authorization", `Bearer ${key}`);
-  return metadata;
+  const first = readServiceKey();
+  if (first !== undefined) metadata.set("authorization", `Bearer ${first}`);
+  const watch = onRenewal([renewableKeyFile()], () => {
+    const key = renewableKeyFile() === undefined ? undefined : readServiceKey();
+    if (key === undefined || !/^\S{43,128}$/.test(key)) {
+      throw new CommandError(
+        EXIT.usage,
+        "Cannot use the file in COATCHECK_SERVICE_KEY_FILE: it is missing, or has no key of 43 to 128 characters",
+      );
+    }
+    metadata.set("authorization", `Bearer ${key}`);
+  });
+  return { ...watch, metadata };
 }

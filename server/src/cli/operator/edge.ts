@@ -5,7 +5,7 @@ import { type Command, Option } from "commander";
 import type { ListenAddress } from "../../base/listen-address.js";
 import { ConfigurationFileError } from "../../configuration/read-file.js";
 import { CertificateError, type TlsFiles } from "../../transport/certificate-files.js";
-import { type ConnectionOptions, readSecurity, readServiceKey } from "./connection.js";
+import { type ConnectionOptions, sdkOptions } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import { listenArgument, untilStopped } from "./long-running.js";
 
@@ -73,12 +73,7 @@ async function run(
   const { dangerousPlaintext, check = false, http, grpc, metrics, health } = flags;
   const listen = check ? {} : { http, grpc, metrics, health };
   const tls = tlsFilesOf(flags);
-  const serviceKey = readServiceKey();
-  const authority = {
-    target: connection.target,
-    credentials: readSecurity(connection),
-    ...(serviceKey !== undefined && { serviceKey }),
-  };
+  const authority = sdkOptions(connection);
   // These modules are imported lazily, so that other commands do not load them.
   const { ListenError, startEdge } = await import("../../edge/edge.js");
   const { createLog } = await import("../../telemetry/logging.js");

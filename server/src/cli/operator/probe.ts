@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import type { ListenAddress } from "../../base/listen-address.js";
-import { type ConnectionOptions, readSecurity, readServiceKey } from "./connection.js";
+import { type ConnectionOptions, readServiceKey, sdkOptions } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import { durationArgument } from "./incident.js";
 import { listenArgument, untilStopped } from "./long-running.js";
@@ -80,11 +80,10 @@ export function addProbeCommand(program: Command, settings: () => ProbeSettings)
 }
 
 async function probe(options: ProbeOptions, { authorities, print }: ProbeSettings): Promise<void> {
+  // The key is read once for all targets, because it may come from a pipe.
   const serviceKey = readServiceKey();
   const services = authorities.map((authority) => ({
-    target: authority.target,
-    credentials: readSecurity(authority),
-    ...(serviceKey === undefined ? {} : { serviceKey }),
+    ...sdkOptions(authority, () => serviceKey),
     tenantId: options.tenant,
     clientName: PROBE,
   }));

@@ -63,13 +63,17 @@ export async function printEvents(
  * The SDK refuses a key of the wrong form. Such a key identifies no caller, but is harmless if the
  * authority lists none, so the command goes on without it.
  */
-function createClient({ serviceKey, ...options }: SessionClientOptions): SessionClient {
+function createClient(given: SessionClientOptions): SessionClient {
   try {
-    return createSessionClient({ ...options, ...(serviceKey !== undefined && { serviceKey }) });
+    return createSessionClient(given);
   } catch (error) {
-    if (!(error instanceof InvalidArgumentError) || error.option !== "serviceKey") throw error;
+    if (!(error instanceof InvalidArgumentError && error.option.startsWith("serviceKey")))
+      throw error;
     process.stderr.write(`${error.message}. Continuing without the service key.\n`);
-    return createSessionClient(options);
+    const keyless = { ...given };
+    delete keyless.serviceKey;
+    delete keyless.serviceKeyFile;
+    return createSessionClient(keyless);
   }
 }
 

@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 
-import { type ConnectionOptions, readSecurity, readServiceKey } from "./connection.js";
+import { type ConnectionOptions, sdkOptions } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
+import { RENEWAL_LOGGER } from "../../base/renewal.js";
 
 interface WatchFlags {
   readonly tenant: readonly string[];
@@ -26,17 +27,14 @@ export function addWatchCommand(
       "save the position in this file, and resume from it if it exists",
     )
     .action(async (flags: WatchFlags) => {
-      const connection = authority();
-      const credentials = readSecurity(connection);
-      const serviceKey = readServiceKey();
+      const connection = sdkOptions(authority());
       const limit = parseLimit(flags.limit);
       // This module is imported lazily, so that other commands do not load the SDK.
       const { printEvents } = await import("./watch-feed.js");
       await printEvents(
         {
-          target: connection.target,
-          credentials,
-          ...(serviceKey !== undefined && { serviceKey }),
+          ...connection,
+          logger: RENEWAL_LOGGER,
           tenantIds: flags.tenant.length === 0 ? "*" : flags.tenant,
           clientName: "coatcheck-cli",
         },

@@ -27,13 +27,19 @@ const LOOK_PAUSE_MS = 1;
 const LOOK = { touch: false } as const;
 
 class Instance {
-  readonly #service: SessionClient;
+  readonly #options: ServiceOptions;
+  #client: SessionClient | undefined;
   /** The time at which polling for the current session stops. */
   #until = { ms: 0 };
   #sighting: Promise<Sighting> = Promise.resolve({ acceptedAtMs: 0, memory: "silent" });
 
   constructor(options: ServiceOptions) {
-    this.#service = createSessionClient(options);
+    this.#options = options;
+  }
+
+  /** Created on first use, so that a certificate file that is briefly unusable fails one round. */
+  get #service(): SessionClient {
+    return (this.#client ??= createSessionClient(this.#options));
   }
 
   async answer({ name, ask }: CallMessage): Promise<Held | Sighting> {

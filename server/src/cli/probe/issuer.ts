@@ -1,6 +1,7 @@
 import { createSessionClient, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 
 import { machineNowMs } from "../../base/machine-clock.js";
+import { RENEWAL_LOGGER } from "../../base/renewal.js";
 import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import { inTurn } from "./in-turn.js";
 import type { Unknown } from "./instance-process.js";
@@ -42,7 +43,7 @@ export class Issuer {
 
   constructor({ services, subject, policy }: IssuerOptions) {
     this.#clients = services.map((service) =>
-      createSessionClient({ ...service, deadlineMs: PROBE_DEADLINE_MS }),
+      createSessionClient({ ...service, deadlineMs: PROBE_DEADLINE_MS, logger: RENEWAL_LOGGER }),
     );
     this.#subjects = subjectsOf(inTurn(services, 0).tenantId, subject);
     this.#policy = policy;
@@ -103,7 +104,10 @@ export class Issuer {
     } catch (error) {
       if (!(error instanceof SessionAuthorityError)) throw error;
       this.#left.add(subject);
-      return { why: `cannot ${what}: ${error.connectionFailure ?? error.reason}` };
+      const { connectionFailure: failure, reason, message } = error;
+      // The code alone would not say that the certificate has expired.
+      const detail = failure === "client-certificate-refused" ? ` (${message})` : "";
+      return { why: `cannot ${what}: ${failure ?? reason}${detail}` };
     }
   }
 }

@@ -3,7 +3,7 @@ import type { SessionClientOptions } from "@coatcheck/client";
 /** The options of every SDK client that the probe makes. */
 export type ServiceOptions = Pick<
   SessionClientOptions,
-  "target" | "credentials" | "serviceKey" | "clientName"
+  "target" | "credentials" | "serviceKey" | "serviceKeyFile" | "clientName"
 > & { readonly tenantId: string };
 
 /** The requests that an SDK process accepts, with their responses. */

@@ -1,0 +1,36 @@
+import type { Logger } from "@coatcheck/client";
+
+import { type FileWatch, watchFiles } from "./file-watch.js";
+import { printable } from "./printable.js";
+
+const POLL_MS = 1000;
+
+/**
+ * Calls `reload` after the files have changed, for a command that runs long enough to see a
+ * renewal. If it throws, the cause is printed once, and the command continues.
+ */
+export function onRenewal(paths: readonly (string | undefined)[], reload: () => void): FileWatch {
+  const named = paths.filter((path) => path !== undefined);
+  if (named.length === 0) return { stop: () => undefined };
+  return watchFiles(named, POLL_MS, () => {
+    try {
+      reload();
+    } catch (error) {
+      warnOfRenewal((error as Error).message);
+    }
+  });
+}
+
+/** A logger for the SDK that prints only why it did not load changed credentials. */
+export const RENEWAL_LOGGER: Logger = {
+  info: () => undefined,
+  warn: (message, { why } = {}) => {
+    if (message.startsWith("could not reload the credentials")) warnOfRenewal(String(why));
+  },
+};
+
+function warnOfRenewal(why: string): void {
+  process.stderr.write(
+    `${printable(why).replace(/\.$/, "")}. The previous credentials stay in use.\n`,
+  );
+}

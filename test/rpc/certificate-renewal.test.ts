@@ -1,0 +1,160 @@
+import { writeFileSync } from "node:fs";
+
+import { call, connect } from "#server/cli/operator/connection.js";
+import { createSessionClient } from "@coatcheck/client";
+import { ListSessionsRequest } from "@coatcheck/proto";
+import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
+
+import { createAuthority } from "../../fixtures/authority.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
+import { RenewedFiles, TestCa } from "../../fixtures/certificates.js";
+import { eventually } from "../../fixtures/eventually.js";
+import { createService } from "../../fixtures/services.js";
+import { runOperator } from "../support/operator.js";
+
+const EXPIRED = "this client's certificate has expired";
+
+const ca = new TestCa();
+const server = ca.issue({ names: "IP:127.0.0.1" });
+const expired = ca.issue({ names: "DNS:orders", days: -1 });
+afterAll(() => {
+  ca.remove();
+});
+
+async function start(isMutual = true) {
+  const authority = await createAuthority({
+    tls: { ...server, clientCaPath: isMutual ? ca.path : undefined },
+  });
+  onTestFinished(() => authority.close());
+  const files = new RenewedFiles(ca.folder, "rename", { ca: ca.cert, ...expired });
+  return { target: authority.address, files };
+}
+
+/** Opens the connection of a command, and returns a function that makes a call on it. */
+function command(options: Parameters<typeof connect>[0]): () => Promise<unknown> {
+  const connection = connect(options);
+  onTestFinished(connection.close.bind(connection));
+  const { sessions } = connection;
+  const request = ListSessionsRequest.create({ tenantId: "acme", subject: "ada" });
+  return () => call(connection, sessions.listSessions.bind(sessions), request);
+}
+
+describe("an expired client certificate", () => {
+  it("is named by the SDK, which recovers once the files are renewed", async () => {
+    const { target, files } = await start();
+    await using client = createService(target, { credentials: files.credentials });
+
+    await expect(client.ready()).rejects.toThrow(EXPIRED);
+    expect(client.status().lastFailure?.cause).toBe("client-certificate-refused");
+
+    files.renew(ca.issue({ names: "DNS:orders" }));
+    await eventually(() => client.create({ subject: "ada" }));
+  });
+
+  it.each([true, false])(
+    "in a Buffer fails only if the authority asks for it (%s)",
+    async (isMutual) => {
+      const { target } = await start(isMutual);
+      const credentials = {
+        rootCertificates: ca.cert,
+        certificateChain: expired.cert,
+        privateKey: expired.key,
+      };
+      await using client = createService(target, { credentials });
+
+      const outcome = await client.create({ subject: "ada" }).then(() => "created", String);
+
+      expect(outcome).toContain(isMutual ? EXPIRED : "created");
+    },
+  );
+
+  it("is named by a command's connection, which recovers once the files are renewed", async () => {
+    const { target, files } = await start();
+    const list = command({ target, ca: files.caPath, cert: files.certPath, key: files.keyPath });
+
+    await expect(list()).rejects.toThrow(EXPIRED);
+
+    files.renew(ca.issue({ names: "DNS:orders" }));
+    await eventually(list);
+  });
+
+  it.each([[["watch"]], [["probe", "--rounds=1", "--instances=1"]]])(
+    "is named by %j",
+    async (args) => {
+      const { target, files } = await start();
+
+      const { code, stdout, stderr } = await runOperator([
+        `--target=${target}`,
+        ...files.flags,
+        ...args,
+      ]);
+
+      expect(stdout + stderr).toContain(EXPIRED);
+      expect(code).toBe(3);
+    },
+  );
+});
+
+describe("an open connection", () => {
+  it("moves to a renewed certificate at its maximum age, without a failed call", async () => {
+    const callers = [
+      { name: "before", roles: ["issuer"], tenants: ["acme"], dnsNames: ["before"] },
+      { name: "after", roles: ["issuer"], tenants: ["acme", "globex"], dnsNames: ["after"] },
+    ];
+    const file = new ConfigurationOnDisk(callersSection(callers));
+    onTestFinished(file.remove.bind(file));
+    const authority = await createAuthority({
+      configurationPath: file.path,
+      tls: { ...server, clientCaPath: ca.path },
+      connections: { ageMs: 1000 },
+    });
+    onTestFinished(() => authority.close());
+    const files = new RenewedFiles(ca.folder, "symlink", {
+      ca: ca.cert,
+      ...ca.issue({ names: "DNS:before" }),
+    });
+    await using client = createSessionClient({
+      ...{ target: authority.address, credentials: files.credentials, deadlineMs: 30_000 },
+      ...{ tenantIds: ["acme", "globex"], clientName: "test" },
+    });
+    const failures: unknown[] = [];
+    await expect(client.forTenant("globex").create({})).rejects.toMatchObject({
+      reason: "caller-not-allowed",
+    });
+
+    files.renew(ca.issue({ names: "DNS:after" }));
+
+    await eventually(async () => {
+      await client
+        .forTenant("acme")
+        .create({})
+        .catch((error: unknown) => failures.push(error));
+      return await client.forTenant("globex").create({});
+    });
+    expect(failures).toEqual([]);
+  });
+});
+
+describe("a command's connection", () => {
+  it("follows the service key's file", async () => {
+    const key = newServiceKey();
+    const file = new ConfigurationOnDisk(
+      callersSection([{ name: "support", roles: ["revoker", "issuer"], tenants: "*", key }]),
+    );
+    const authority = await createAuthority({ configurationPath: file.path });
+    const keyPath = `${file.path}.key`;
+    writeFileSync(keyPath, newServiceKey());
+    vi.stubEnv("COATCHECK_SERVICE_KEY_FILE", keyPath);
+    onTestFinished(async () => {
+      vi.unstubAllEnvs();
+      await authority.close();
+      file.remove();
+    });
+    const list = command({ target: authority.address });
+
+    await expect(list()).rejects.toThrow("CALLER_UNKNOWN");
+
+    writeFileSync(keyPath, key);
+    await eventually(list);
+  });
+});
