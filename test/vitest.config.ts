@@ -23,6 +23,7 @@ const SLOW = [
   ...["rpc/flood", "rpc/probe", "rpc/production", "rpc/server-name", "web/tabs", "readme"],
   ...["redis/express-session", "redis/privacy"],
   ...["redis/init", "rpc/init", "rpc/http-health"],
+  ...["redis/certificate-renewal", "rpc/certificate-renewal"],
 ];
 
 /** Suites that wait for Redis failovers and frozen processes, which is too slow for CI. */
