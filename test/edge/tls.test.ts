@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { copyFileSync } from "node:fs";
 import { Agent, get, type RequestOptions } from "node:https";
 import { join } from "node:path";
-import type { TLSSocket } from "node:tls";
+import { TLSSocket } from "node:tls";
 
 import { silentLog } from "#server/base/log.js";
 import { startEdge } from "#server/edge/edge.js";
@@ -29,7 +29,9 @@ afterAll(() => {
 async function overHttps(address = "", options: RequestOptions = {}): Promise<string> {
   return await new Promise((resolve) => {
     get(`https://${address}/livez`, { ca: ca.cert, agent: false, ...options }, (response) => {
-      const { serialNumber } = (response.socket as TLSSocket).getPeerCertificate();
+      const { socket } = response;
+      const serialNumber =
+        socket instanceof TLSSocket ? socket.getPeerCertificate().serialNumber : "";
       response.resume().on("end", () => {
         resolve(serialNumber);
       });

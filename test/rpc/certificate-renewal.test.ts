@@ -118,7 +118,7 @@ describe("an open connection", () => {
       ...{ tenantIds: ["acme", "globex"], clientName: "test" },
     });
     const failures: unknown[] = [];
-    await expect(client.forTenant("globex").create({})).rejects.toMatchObject({
+    await expect(client.tenant("globex").create({})).rejects.toMatchObject({
       reason: "caller-not-allowed",
     });
 
@@ -126,10 +126,10 @@ describe("an open connection", () => {
 
     await eventually(async () => {
       await client
-        .forTenant("acme")
+        .tenant("acme")
         .create({})
         .catch((error: unknown) => failures.push(error));
-      return await client.forTenant("globex").create({});
+      return await client.tenant("globex").create({});
     });
     expect(failures).toEqual([]);
   });

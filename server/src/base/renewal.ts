@@ -1,5 +1,3 @@
-import type { Logger } from "@coatcheck/client";
-
 import { type FileWatch, watchFiles } from "./file-watch.js";
 import { printable } from "./printable.js";
 
@@ -22,9 +20,9 @@ export function onRenewal(paths: readonly (string | undefined)[], reload: () => 
 }
 
 /** A logger for the SDK that prints only why it did not load changed credentials. */
-export const RENEWAL_LOGGER: Logger = {
-  info: () => undefined,
-  warn: (message, { why } = {}) => {
+export const RENEWAL_LOGGER = {
+  info: (): void => undefined,
+  warn: (message: string, { why }: Readonly<Record<string, unknown>> = {}): void => {
     if (message.startsWith("could not reload the credentials")) warnOfRenewal(String(why));
   },
 };

@@ -1,6 +1,5 @@
 import { statSync } from "node:fs";
 
-import type { SessionClientOptions } from "@coatcheck/client";
 import {
   AdminServiceClient,
   type ConnectionFailure,
@@ -29,6 +28,7 @@ import {
 import { systemClock } from "../../base/clock.js";
 import type { FileWatch } from "../../base/file-watch.js";
 import { isLoopback } from "../../base/listen-address.js";
+import { onRenewal } from "../../base/renewal.js";
 import { sleep } from "../../base/sleep.js";
 import { ceilMillis } from "../../codec/convert.js";
 import { readServiceKeySource } from "../../configuration/environment/read-environment.js";
@@ -41,7 +41,6 @@ import {
 import { COMMAND_DEADLINE_MS } from "./deadlines.js";
 import { CommandError, EXIT, exitCodeOf } from "./exit.js";
 import { readInput } from "./input.js";
-import { onRenewal } from "../../base/renewal.js";
 
 /** The authority's address and the paths of the TLS files. No secret is a command argument. */
 export interface ConnectionOptions {
@@ -98,9 +97,9 @@ const CHANNEL = {
  * Creates the gRPC clients, which connect on their first call. They follow renewals of the TLS
  * files and of the service key's file until they are closed.
  */
-export function connect(options: ConnectionOptions): Connection {
+export function connect(options: ConnectionOptions, serviceKey = readServiceKey()): Connection {
   const tls = followTls(options);
-  const { metadata, ...key } = followServiceKey();
+  const { metadata, ...key } = followServiceKey(serviceKey);
   const channel = {
     ...CHANNEL,
     interceptors: [explainExpiredCertificate(tls.certificate, systemClock)],
@@ -120,18 +119,22 @@ export function connect(options: ConnectionOptions): Connection {
   };
 }
 
+/** The connection options of an SDK client. */
+interface SdkOptions {
+  readonly target: string;
+  readonly credentials: "plaintext" | Partial<Record<`${keyof Pems}File`, string>>;
+  readonly serviceKey?: string;
+  readonly serviceKeyFile?: string;
+}
+
 /**
  * Returns the SDK options for the same connection. They name the files, so that the SDK follows
- * renewals. Throws a `CommandError` as `readSecurity` and `readServiceKey` do.
+ * renewals. Throws a `CommandError` if a file is unusable.
  */
-export function sdkOptions(
-  options: ConnectionOptions,
-  readKey = readServiceKey,
-): Pick<SessionClientOptions, "target" | "credentials" | "serviceKey" | "serviceKeyFile"> {
+export function sdkOptions(options: ConnectionOptions, serviceKey = readServiceKey()): SdkOptions {
   const { target, ca, cert, key } = options;
   const isPlaintext = readSecurity(options) === "plaintext";
-  const serviceKey = readKey();
-  const serviceKeyFile = renewableKeyFile();
+  const serviceKeyFile = fileOfKey(serviceKey);
   const files = {
     ...(ca !== undefined && { rootCertificatesFile: ca }),
     ...(cert !== undefined && { certificateChainFile: cert }),
@@ -298,7 +301,7 @@ function followTls(options: ConnectionOptions): LiveTls {
   let current = security === "plaintext" ? credentials.createInsecure() : sslCredentials(pems);
   const watch = onRenewal([ca, cert, key], () => {
     const next = readTls(options);
-    if (next.certificateChain && cert) refuseExpired(next.certificateChain, cert);
+    if (next.certificateChain && cert !== undefined) refuseExpired(next.certificateChain, cert);
     [pems, current] = [next, sslCredentials(next)];
   });
   return {
@@ -337,14 +340,21 @@ export function readServiceKey(): string | undefined {
 /** Returns the path of the service key's file, unless it is a pipe, which can be read only once. */
 function renewableKeyFile(): string | undefined {
   const { path = "" } = readServiceKeySource();
-  return path !== "" && statSync(path, { throwIfNoEntry: false })?.isFile() ? path : undefined;
+  return path !== "" && statSync(path, { throwIfNoEntry: false })?.isFile() === true
+    ? path
+    : undefined;
 }
 
-function followServiceKey(): FileWatch & { readonly metadata: Metadata } {
+/** Returns the file from which a key was read, or undefined if the key has another source. */
+function fileOfKey(key: string | undefined): string | undefined {
+  const path = renewableKeyFile();
+  return path !== undefined && readServiceKey() === key ? path : undefined;
+}
+
+function followServiceKey(first: string | undefined): FileWatch & { readonly metadata: Metadata } {
   const metadata = new Metadata();
-  const first = readServiceKey();
   if (first !== undefined) metadata.set("authorization", `Bearer ${first}`);
-  const watch = onRenewal([renewableKeyFile()], () => {
+  const watch = onRenewal([fileOfKey(first)], () => {
     const key = renewableKeyFile() === undefined ? undefined : readServiceKey();
     if (key === undefined || !/^\S{43,128}$/.test(key)) {
       throw new CommandError(

@@ -83,7 +83,7 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
   // The key is read once for all targets, because it may come from a pipe.
   const serviceKey = readServiceKey();
   const services = authorities.map((authority) => ({
-    ...sdkOptions(authority, () => serviceKey),
+    ...sdkOptions(authority, serviceKey),
     tenantId: options.tenant,
     clientName: PROBE,
   }));

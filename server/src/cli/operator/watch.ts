@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 
+import { RENEWAL_LOGGER } from "../../base/renewal.js";
 import { type ConnectionOptions, sdkOptions } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
-import { RENEWAL_LOGGER } from "../../base/renewal.js";
 
 interface WatchFlags {
   readonly tenant: readonly string[];
