@@ -2,7 +2,6 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 
 import type { Clock } from "../base/clock.js";
-import { instantOf } from "../base/instant.js";
 import { type TlsCredentials, toServiceKey } from "./channel-options.js";
 import { LiveFiles, NamedFile } from "./live-files.js";
 
@@ -40,7 +39,8 @@ export function openIdentity(
       throw key.unusable("the key is damaged or encrypted, or does not match the certificate");
     }
     // At startup there is no better certificate to keep, and a renewal may be about to arrive.
-    if (isRenewal) refuseOutOfDate(chain, certificate, instantOf(clock).wallMs);
+    // eslint-disable-next-line no-restricted-syntax -- a certificate's dates are wall-clock times
+    if (isRenewal) refuseOutOfDate(chain, certificate, clock.wallMs());
     return { certificateChain, privateKey };
   });
 }
