@@ -7,15 +7,15 @@ import tseslint from "typescript-eslint";
 
 import { ARROWS } from "./scripts/arrows.mjs";
 
-const SOURCE = ["proto/src/**/*.ts", "client/src/**/*.ts", "server/src/**/*.ts"];
-const TYPESCRIPT = ["**/*.ts"];
+const SOURCE = ["proto/src/**/*.ts", "client/src/**/*.ts", "server/src/**/*.{ts,tsx}"];
+const TYPESCRIPT = ["**/*.{ts,tsx}"];
 const TESTS = ["test/**/*.ts"];
 
 /** Where a package's declared dependencies are looked for, by the files that import them. */
 const PACKAGE_DIRS = {
   "proto/**/*.ts": ["proto"],
   "client/**/*.ts": ["client"],
-  "server/**/*.ts": ["server"],
+  "server/**/*.{ts,tsx}": ["server"],
   // They see everything, nothing sees them.
   "{demo,fixtures,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
 };
@@ -45,6 +45,7 @@ const FORBIDDEN_PACKAGES = {
     [TIMERS, "Take a Clock"],
   ],
   "server/src/base/**/*.ts": [["^(?!node:|\\.)", "base/ imports nothing"]],
+  "server/src/base/user-agent.ts": [["^(?!node:|\\.|bowser$)", "base/ imports nothing else"]],
   "server/src/session/**/*.ts": [
     [
       "^(?!node:(crypto|zlib)$|\\.)",
@@ -73,14 +74,19 @@ const FORBIDDEN_PACKAGES = {
     [TIMERS, "Take a Clock"],
   ],
   "server/src/cli/**/*.ts": [
-    [CLIENT, "The server never imports the client; only its probe, watch and the edge do"],
+    [CLIENT, "The server never imports the client; only its probe, watch, edge and console do"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
   ],
   "server/src/cli/import/{foreign-redis,record-reader}.ts": [
     [CLIENT, "The server never imports the client"],
     [TIMERS, "Take a Clock"],
   ],
-  "server/src/{cli/probe,edge}/**/*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
+  "server/src/{cli/probe,console,edge}/**/*.ts": [
+    [REDIS, "Only server/src/store/redis talks to Redis"],
+  ],
+  "server/src/console/page/*.{ts,tsx}": [
+    ["^(?!preact(/hooks)?$|\\./)", "The page's import map has only Preact"],
+  ],
   "server/src/cli/operator/watch-*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
 };
 
@@ -186,11 +192,11 @@ export default defineConfig(
       "import-x/resolver-next": [
         createNodeResolver({
           conditionNames: ["@coatcheck/source", "types", "import", "default"],
-          extensions: [".ts", ".js", ".mjs", ".json"],
-          extensionAlias: { ".js": [".ts", ".js"] },
+          extensions: [".ts", ".tsx", ".js", ".mjs", ".json"],
+          extensionAlias: { ".js": [".ts", ".tsx", ".js"] },
         }),
       ],
-      "import-x/parsers": { "@typescript-eslint/parser": [".ts"] },
+      "import-x/parsers": { "@typescript-eslint/parser": [".ts", ".tsx"] },
     },
     rules: {
       // A forgotten promise here is a lost revocation.
@@ -254,7 +260,7 @@ export default defineConfig(
   },
   {
     files: ["server/src/**/*.ts", "client/src/**/*.ts"],
-    ignores: ["*/src/base/**"],
+    ignores: ["*/src/base/**", "server/src/console/page/**"],
     rules: {
       "no-restricted-globals": ["error", ...CLOCK_GLOBALS],
       "no-restricted-properties": [

@@ -1,0 +1,53 @@
+import { once } from "node:events";
+import type { AddressInfo } from "node:net";
+
+import { Access } from "./access.js";
+import { loadAssets } from "./assets.js";
+import { SessionCounts } from "./counts.js";
+import { RevocationFeed, type WatchTarget } from "./feed.js";
+import { createBoundedServer, serve } from "./http-server.js";
+import { type Instance, Instances } from "./instances.js";
+import { operate } from "./operations.js";
+
+const HOST = "127.0.0.1";
+
+/** The options of `startConsole`. */
+export interface ConsoleOptions {
+  /** The port on loopback, or 0 for a free one. */
+  readonly port: number;
+  /** The instances of one deployment. The caller closes their gRPC clients. */
+  readonly authorities: readonly { readonly instance: Instance; readonly watch: WatchTarget }[];
+  /** The tenant that forms start with, or an empty string. */
+  readonly tenant: string;
+  readonly sampleUsers: readonly string[];
+  /** Receives the launch URL, and a new one whenever the last has been used. */
+  readonly onLink: (url: string) => void;
+}
+
+/** Starts the console. Rejects with Node's error if it cannot listen. */
+export async function startConsole(options: ConsoleOptions): Promise<{ close(): Promise<void> }> {
+  const { authorities, tenant } = options;
+  const assets = await loadAssets();
+  const server = createBoundedServer();
+  await once(server.listen(options.port, HOST), "listening");
+  const { port } = server.address() as AddressInfo;
+  const instances = new Instances(authorities.map(({ instance }) => instance));
+  const sources = {
+    info: { targets: instances.targets, tenant, sampleUsers: [...options.sampleUsers] },
+    instances,
+    feed: new RevocationFeed(authorities.map(({ watch }) => watch)),
+    counts: new SessionCounts(instances, tenant),
+  };
+  // The secret is in the fragment, which a browser sends neither in a request nor as a referrer.
+  const access = new Access((secret) => {
+    options.onLink(`http://${HOST}:${port}/#secret=${secret}`);
+  });
+  server.on("request", serve({ assets, access, operate: operate.bind(undefined, sources) }));
+  return {
+    close: async () => {
+      server.close().closeAllConnections();
+      sources.counts.close();
+      await sources.feed.close();
+    },
+  };
+}

@@ -1,0 +1,54 @@
+import { CONNECTION_FAILURES, connectionFailureOf, ErrorInfo, Status } from "@coatcheck/proto";
+import { type ServiceError, status } from "@grpc/grpc-js";
+
+import type { Failure } from "./page/api.js";
+
+/** A failure that the page is told about. */
+export class ConsoleError extends Error {
+  override readonly name = "ConsoleError";
+  readonly failure: Failure;
+
+  constructor(kind: Failure["kind"], message: string, uncertain = false) {
+    super(message);
+    this.failure = { kind, message, uncertain };
+  }
+}
+
+const KINDS: Partial<Record<status, Failure["kind"]>> = {
+  [status.PERMISSION_DENIED]: "denied",
+  [status.UNAUTHENTICATED]: "denied",
+  [status.INVALID_ARGUMENT]: "invalid",
+  [status.NOT_FOUND]: "not-found",
+  [status.UNAVAILABLE]: "disconnected",
+  [status.DEADLINE_EXCEEDED]: "disconnected",
+};
+
+/** With any other `ErrorReason`, the authority promises that the call changed nothing. */
+const UNCERTAIN_REASONS = new Set([
+  "REQUEST_SUPERSEDED",
+  "STORE_OUTCOME_UNKNOWN",
+  "UNSUPPORTED_SCHEMA",
+  "INTERNAL",
+]);
+
+/** Classifies a failed call to the authority instance at `target`. */
+export function toConsoleError(error: ServiceError, target: string): ConsoleError {
+  const neverSent = connectionFailureOf(error.details);
+  if (neverSent !== undefined) {
+    return new ConsoleError("disconnected", `${target}: ${CONNECTION_FAILURES[neverSent]}`);
+  }
+  const kind = KINDS[error.code] ?? "failed";
+  const reason = reasonOf(error);
+  if (reason !== undefined) {
+    return new ConsoleError(kind, error.details, UNCERTAIN_REASONS.has(reason));
+  }
+  const what = kind === "disconnected" ? "did not respond" : `failed with ${status[error.code]}`;
+  return new ConsoleError(kind, `${target} ${what}`, kind !== "denied");
+}
+
+function reasonOf(error: ServiceError): string | undefined {
+  const [trailer] = error.metadata.get("grpc-status-details-bin");
+  if (!Buffer.isBuffer(trailer)) return undefined;
+  const info = Status.decode(trailer).details.find(({ typeUrl }) => typeUrl.endsWith(".ErrorInfo"));
+  return info && ErrorInfo.decode(info.value).reason;
+}

@@ -1,0 +1,188 @@
+import {
+  createSessionClient,
+  type EventTarget,
+  InvalidArgumentError,
+  type LogEvent,
+  SessionAuthorityError,
+  type SessionClient,
+  type SessionClientOptions,
+  type WatchEvent,
+} from "@coatcheck/client";
+import { CONNECTION_FAILURES } from "@coatcheck/proto";
+
+import { systemClock } from "../base/clock.js";
+import { ConsoleError } from "./failure.js";
+import type { Failure, Feed, FeedRow } from "./page/api.js";
+
+const ROWS_MAX = 200;
+const RECONNECT_MS = 1000;
+const SAME_EVENT_MS = 1000;
+
+const NO_TARGET = { tenant: "", subject: "", sessionId: "", detail: "", initiator: "" };
+
+/** How the SDK reaches one authority instance. */
+export type WatchTarget = Pick<SessionClientOptions, "target" | "credentials" | "serviceKey">;
+
+/**
+ * Keeps the latest revocations of all tenants that the caller may access. All tabs share its one
+ * watch stream. After a failure, it resumes from its checkpoint on the next instance.
+ */
+export class RevocationFeed {
+  readonly #targets: WatchTarget[];
+  readonly #closing = new AbortController();
+  readonly #rows: FeedRow[] = [];
+  #count = 0;
+  #checkpoint: string | undefined;
+  #failure: Failure | undefined;
+  #watching: Promise<void> | undefined;
+  /** Resolves once the watch has opened or failed. Reconnecting does not replace it. */
+  #opened: Promise<void>;
+  #onOpened: (() => void) | undefined;
+
+  constructor(targets: readonly WatchTarget[]) {
+    this.#targets = targets.toReversed();
+    this.#opened = this.#open();
+  }
+
+  /** A denied watch is repeated only for a reader, because the audit trail records each attempt. */
+  async read(): Promise<Feed> {
+    if (this.#failure?.kind === "denied") this.#opened = this.#open();
+    await this.#opened;
+    const failure = this.#failure;
+    if (failure?.kind === "denied") throw new ConsoleError("denied", failure.message);
+    return { failure, rows: this.#rows.toReversed(), discarded: this.#count - this.#rows.length };
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#watching;
+  }
+
+  async #open(): Promise<void> {
+    this.#failure = undefined;
+    await new Promise<void>((resolve) => {
+      this.#onOpened = resolve;
+      this.#start();
+    });
+  }
+
+  #start(): void {
+    const [target] = this.#targets;
+    if (target === undefined || this.#closing.signal.aborted) return;
+    this.#watching = this.#watch(target).catch((error: unknown) => {
+      this.#failure = failureOf(error);
+      this.#onOpened?.();
+      this.#targets.push(...this.#targets.splice(0, 1));
+      if (this.#failure.kind !== "denied")
+        systemClock.setTimer(RECONNECT_MS, this.#start.bind(this));
+    });
+  }
+
+  async #watch(target: WatchTarget): Promise<void> {
+    const client = createClient(target);
+    try {
+      const options = { checkpoint: this.#checkpoint, signal: this.#closing.signal };
+      for await (const event of client.watch(options)) {
+        this.#checkpoint = event.checkpoint;
+        this.#take(event);
+      }
+    } finally {
+      await client.close();
+    }
+  }
+
+  #take(event: WatchEvent): void {
+    switch (event.kind) {
+      case "disconnected":
+        throw event.error;
+      case "connected":
+        this.#failure = undefined;
+        this.#onOpened?.();
+        break;
+      case "gap": {
+        const reason = inWords(event.reason);
+        this.#add({ ...NO_TARGET, kind: "gap", scope: "all", reason }, undefined);
+        break;
+      }
+      case "revoked":
+        this.#add({ ...rowOf(event), kind: "revoked" }, event.revokedAtMs);
+        break;
+      case "changed":
+        // A change to many sessions can stand for revocations, such as those from a journal.
+        if (event.target.kind === "session") break;
+        this.#add({ ...rowOf(event), kind: "changed" }, event.revokedAtMs);
+        break;
+      case "rotated":
+      case "progress":
+    }
+  }
+
+  #add(row: Omit<FeedRow, "number" | "atMs">, atMs = systemClock.wallMs()): void {
+    // Gaps and revocations of a whole tenant arrive once for each partition.
+    function isRepeat(other: FeedRow): boolean {
+      return (
+        Math.abs(other.atMs - atMs) < SAME_EVENT_MS &&
+        Object.entries(row).every(([key, value]) => other[key as keyof FeedRow] === value)
+      );
+    }
+    if ((row.scope === "tenant" || row.scope === "all") && this.#rows.some(isRepeat)) return;
+    this.#count += 1;
+    this.#rows.push({ ...row, number: this.#count, atMs });
+    if (this.#rows.length > ROWS_MAX) this.#rows.shift();
+  }
+}
+
+/** Goes on without a key that the SDK refuses. It can be a placeholder that no authority checks. */
+function createClient({ serviceKey, ...target }: WatchTarget): SessionClient {
+  const options = { ...target, tenantIds: "*", clientName: "coatcheck-console" } as const;
+  try {
+    return createSessionClient({ ...options, ...(serviceKey !== undefined && { serviceKey }) });
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError) || error.option !== "serviceKey") throw error;
+    return createSessionClient(options);
+  }
+}
+
+function rowOf(event: LogEvent): Omit<FeedRow, "number" | "atMs" | "kind"> {
+  const { target } = event;
+  return {
+    scope: target.kind,
+    tenant: event.tenantId,
+    subject: target.kind === "subject" ? target.subject : "",
+    sessionId: target.kind === "session" ? target.sessionId : "",
+    detail: detailOf(target),
+    reason: event.reason === "unspecified" ? "" : inWords(event.reason),
+    initiator: event.initiatingEntity === "unspecified" ? "" : event.initiatingEntity,
+  };
+}
+
+function detailOf(target: EventTarget): string {
+  if (target.kind === "subject" && target.except.length > 0) {
+    return `except ${target.except.join(", ")}`;
+  }
+  if (target.kind !== "tenant") return "";
+  const { clientId, createdBeforeMs: before } = target;
+  return [
+    clientId === "" ? "" : `only client ${clientId}`,
+    before === undefined ? "" : `created before ${new Date(before).toISOString()}`,
+  ]
+    .join(" ")
+    .trim();
+}
+
+function inWords(name: string): string {
+  return name.replaceAll("-", " ");
+}
+
+function failureOf(error: unknown): Failure {
+  if (!(error instanceof SessionAuthorityError)) {
+    return { kind: "failed", message: "The watch could not start", uncertain: false };
+  }
+  const { reason, connectionFailure } = error;
+  const isDenied = reason === "caller-not-allowed" || reason === "caller-unknown";
+  const message =
+    connectionFailure === undefined
+      ? error.message.replace(/^WatchRevocations \w+: /, "")
+      : CONNECTION_FAILURES[connectionFailure];
+  return { kind: isDenied ? "denied" : "disconnected", message, uncertain: false };
+}

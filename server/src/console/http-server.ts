@@ -1,0 +1,126 @@
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+
+import { endUnread, isChunked, readBody } from "../base/http-body.js";
+import { type Access, hasLoopbackHost, isSameOrigin } from "./access.js";
+import { type Asset, CONTENT_SECURITY_POLICY } from "./assets.js";
+import { ConsoleError } from "./failure.js";
+import type { Failure } from "./page/api.js";
+
+const BODY_BYTES_MAX = 16 * 1024;
+const CONNECTIONS_MAX = 64;
+const OPERATIONS_MAX = 32;
+const REQUEST_TIMEOUT_MS = 10_000;
+const IDLE_TIMEOUT_MS = 60_000;
+
+const HEADERS = {
+  "content-security-policy": CONTENT_SECURITY_POLICY,
+  "cache-control": "no-store",
+  "cross-origin-opener-policy": "same-origin",
+  "cross-origin-resource-policy": "same-origin",
+  "referrer-policy": "no-referrer",
+  "x-content-type-options": "nosniff",
+  "x-frame-options": "DENY",
+};
+
+const STATUSES: Readonly<Record<Failure["kind"], number>> = {
+  invalid: 400,
+  locked: 401,
+  denied: 403,
+  "not-found": 404,
+  failed: 500,
+  disconnected: 503,
+};
+
+/** A session or recovery token that an application put into a name or a note. */
+const TOKEN = /ccr?1_[0-9A-Za-z]{40,}/g;
+
+/** What the HTTP server serves. */
+interface Site {
+  readonly assets: ReadonlyMap<string, Asset>;
+  readonly access: Access;
+  readonly operate: (name: string, body: unknown) => Promise<unknown>;
+}
+
+/** Creates an HTTP server that bounds its connections and the time to send a request. */
+export function createBoundedServer(): Server {
+  const server = createServer({
+    headersTimeout: REQUEST_TIMEOUT_MS,
+    requestTimeout: REQUEST_TIMEOUT_MS,
+    connectionsCheckingInterval: 1000,
+  });
+  server.maxConnections = CONNECTIONS_MAX;
+  return server.setTimeout(IDLE_TIMEOUT_MS);
+}
+
+/** Returns the request listener for a site. */
+export function serve(site: Site): (request: IncomingMessage, response: ServerResponse) => void {
+  let running = 0;
+
+  async function answer(request: IncomingMessage): Promise<Asset> {
+    const { method, url = "" } = request;
+    if (!hasLoopbackHost(request)) {
+      throw new ConsoleError("denied", "Open the console as 127.0.0.1 or localhost");
+    }
+    const asset = site.assets.get(url);
+    if (asset !== undefined && (method === "GET" || method === "HEAD")) return asset;
+    if (method !== "POST" || !url.startsWith("/api/")) {
+      throw new ConsoleError("not-found", "No such page");
+    }
+    if (!isSameOrigin(request)) {
+      throw new ConsoleError("denied", "The console accepts requests only from its own page");
+    }
+    if (url === "/api/open") return json({ key: site.access.exchange(request) });
+    site.access.require(request);
+    if (running >= OPERATIONS_MAX) {
+      throw new ConsoleError("disconnected", "The console has too many requests in flight");
+    }
+    running += 1;
+    try {
+      return json(await site.operate(url.slice("/api/".length), await readJson(request)));
+    } finally {
+      running -= 1;
+    }
+  }
+
+  return (request, response) => {
+    answer(request).then(
+      (asset) => {
+        writeHead(response, 200, asset).end(asset.body);
+      },
+      (error: unknown) => {
+        const { failure } =
+          error instanceof ConsoleError
+            ? error
+            : new ConsoleError("failed", "The console hit an unexpected error", true);
+        const asset = json(failure);
+        if (!request.complete) response.setHeader("connection", "close");
+        writeHead(response, STATUSES[failure.kind], asset);
+        if (request.complete) response.end(asset.body);
+        else endUnread(response, asset.body);
+      },
+    );
+  };
+}
+
+async function readJson(request: IncomingMessage): Promise<unknown> {
+  if (isChunked(request) || Number(request.headers["content-length"]) > BODY_BYTES_MAX) {
+    throw new ConsoleError("invalid", `A request must declare at most ${BODY_BYTES_MAX} bytes`);
+  }
+  try {
+    return JSON.parse(String(await readBody(request)));
+  } catch {
+    throw new ConsoleError("invalid", "The request is not JSON");
+  }
+}
+
+function json(value: unknown): Asset {
+  return { type: "application/json", body: JSON.stringify(value).replace(TOKEN, "[redacted]") };
+}
+
+function writeHead(response: ServerResponse, status: number, asset: Asset): ServerResponse {
+  return response.writeHead(status, {
+    ...HEADERS,
+    "content-type": `${asset.type}; charset=utf-8`,
+    "content-length": Buffer.byteLength(asset.body),
+  });
+}

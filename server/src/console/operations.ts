@@ -1,0 +1,239 @@
+import {
+  GetSessionRequest,
+  type GetSessionResponse,
+  GetStatsRequest,
+  type GetStatsResponse,
+  InitiatingEntity,
+  ListAuditEventsRequest,
+  type ListAuditEventsResponse,
+  ListSessionsRequest,
+  type ListSessionsResponse,
+  ListWatchersRequest,
+  type ListWatchersResponse,
+  RevocationReason,
+  RevokeSessionRequest,
+  type RevokeSessionResponse,
+  RevokeSubjectSessionsRequest,
+  type RevokeSubjectSessionsResponse,
+  SetIncidentModeRequest,
+  type SetIncidentModeResponse,
+} from "@coatcheck/proto";
+import { z } from "zod";
+
+import { millisToDuration } from "../codec/convert.js";
+import type { SessionCounts } from "./counts.js";
+import { ConsoleError } from "./failure.js";
+import type { RevocationFeed } from "./feed.js";
+import type { Instances } from "./instances.js";
+import type { Api, AuditRow, Info } from "./page/api.js";
+import { auditRow, millis, sessionRow, watcherRow } from "./rows.js";
+
+/* The operations of the page. The authority validates the values and authorizes every call. */
+
+const SESSIONS_PER_PAGE = 20;
+const WATCHERS_PER_PAGE = 100;
+const AUDIT_PER_PAGE = 50;
+/** Each call scans a limited part of the trail, so it can take several to fill a page. */
+const AUDIT_CALLS_MAX = 4;
+
+/** What the operations read and call. */
+interface Sources {
+  readonly info: Info;
+  readonly instances: Instances;
+  readonly feed: RevocationFeed;
+  readonly counts: SessionCounts;
+}
+
+type Request<Name extends keyof Api> = Api[Name]["request"];
+type Response<Name extends keyof Api> = Api[Name]["response"];
+
+const text = z.string();
+const duration = z.int().min(0);
+const user = { tenant: text, subject: text };
+
+const OPERATIONS: {
+  readonly [Name in keyof Api]: readonly [
+    z.ZodType<Request<Name>>,
+    (sources: Sources, request: Request<Name>) => Response<Name> | Promise<Response<Name>>,
+  ];
+} = {
+  info: [z.object({}), ({ info }) => info],
+  status: [z.object({}), readStatus],
+  sessions: [z.object({ ...user, cursor: text }), listSessions],
+  session: [z.object({ sessionId: text }), getSession],
+  revoke: [
+    // Strict, because a misspelt `sessionId` would otherwise revoke all sessions of the user.
+    z.strictObject({
+      ...user,
+      sessionId: text.optional(),
+      reason: z.enum([
+        "ADMIN",
+        "CREDENTIAL_CHANGE",
+        "ACCOUNT_DISABLED",
+        "SECURITY_POLICY",
+        "USER_LOGOUT",
+      ]),
+      note: text,
+      requestId: text.min(1),
+    }),
+    revoke,
+  ],
+  revocations: [z.object({}), ({ feed }) => feed.read()],
+  watchers: [z.object({ target: text, cursor: text }), listWatchers],
+  counts: [
+    z.object({ tenant: text, days: z.int().min(1).max(31) }),
+    ({ counts }, { tenant, days }) => counts.read(tenant, days),
+  ],
+  audit: [z.object({ ...user, sessionId: text, maxAgeMs: duration, cursor: text }), listAudit],
+  incident: [
+    z.object({
+      lastsMs: duration,
+      maxStalenessMs: duration.optional(),
+      stopCaching: z.boolean(),
+      stopCreating: z.boolean(),
+    }),
+    setIncident,
+  ],
+};
+
+/** Runs the named operation. Rejects with a `ConsoleError`. */
+export async function operate(sources: Sources, name: string, body: unknown): Promise<unknown> {
+  if (!Object.hasOwn(OPERATIONS, name)) throw new ConsoleError("not-found", "No such operation");
+  return await run(sources, name as keyof Api, body);
+}
+
+async function run<Name extends keyof Api>(
+  sources: Sources,
+  name: Name,
+  body: unknown,
+): Promise<Response<Name>> {
+  const [schema, handle] = OPERATIONS[name];
+  const parsed = schema.safeParse(body);
+  if (parsed.success) return await handle(sources, parsed.data);
+  const field = parsed.error.issues[0]?.path.join(".") ?? "";
+  throw new ConsoleError("invalid", `The request has an invalid ${field === "" ? "form" : field}`);
+}
+
+async function readStatus({ instances }: Sources): Promise<Response<"status">> {
+  const { target, incident, ...stats } = await instances.call<GetStatsResponse>(
+    ({ admin }, ...rest) => admin.getStats(GetStatsRequest.create(), ...rest),
+  );
+  return {
+    target,
+    version: stats.serverVersion,
+    store: stats.store,
+    maxStalenessMs: millis(stats.maxStaleness) ?? 0,
+    incident: incident && {
+      lastsMs: millis(incident.remaining) ?? 0,
+      maxStalenessMs: millis(incident.maxStaleness),
+      stopCaching: incident.stopCaching,
+      stopCreating: incident.stopCreating,
+    },
+  };
+}
+
+async function listSessions(
+  { instances }: Sources,
+  { tenant: tenantId, subject, cursor: pageToken }: Request<"sessions">,
+): Promise<Response<"sessions">> {
+  const pageSize = SESSIONS_PER_PAGE;
+  const request = ListSessionsRequest.create({ tenantId, subject, pageToken, pageSize });
+  const reply = await instances.call<ListSessionsResponse>(({ sessions }, ...rest) =>
+    sessions.listSessions(request, ...rest),
+  );
+  return { rows: reply.sessions.map(sessionRow), next: reply.nextPageToken };
+}
+
+async function getSession(
+  { instances }: Sources,
+  { sessionId }: Request<"session">,
+): Promise<Response<"session">> {
+  const { session } = await instances.call<GetSessionResponse>(({ sessions }, ...rest) =>
+    sessions.getSession(GetSessionRequest.create({ sessionId }), ...rest),
+  );
+  if (session === undefined) throw new ConsoleError("not-found", "No session has this id");
+  return sessionRow(session);
+}
+
+async function revoke(
+  { instances }: Sources,
+  { tenant: tenantId, subject, sessionId, reason, note, requestId }: Request<"revoke">,
+): Promise<Response<"revoke">> {
+  const common = {
+    tenantId,
+    reason: RevocationReason[reason],
+    initiatingEntity: InitiatingEntity.ADMIN,
+    reasonAdmin: note,
+    requestId,
+  };
+  if (sessionId === undefined) {
+    const request = RevokeSubjectSessionsRequest.create({ ...common, subject });
+    const reply = await instances.call<RevokeSubjectSessionsResponse>(({ sessions }, ...rest) =>
+      sessions.revokeSubjectSessions(request, ...rest),
+    );
+    const count = Number(reply.revokedCountEstimate);
+    return { outcome: "revoked", count, effectiveWithinMs: millis(reply.effectiveWithin) };
+  }
+  const target = { $case: "sessionId", value: sessionId } as const;
+  const reply = await instances.call<RevokeSessionResponse>(({ sessions }, ...rest) =>
+    sessions.revokeSession(RevokeSessionRequest.create({ ...common, target }), ...rest),
+  );
+  const ifFound = reply.alreadyRevoked ? "already-revoked" : "revoked";
+  return {
+    outcome: reply.found ? ifFound : "not-found",
+    effectiveWithinMs: millis(reply.effectiveWithin),
+  };
+}
+
+async function listWatchers(
+  { instances }: Sources,
+  { target, cursor }: Request<"watchers">,
+): Promise<Response<"watchers">> {
+  const request = ListWatchersRequest.create({ pageToken: cursor, pageSize: WATCHERS_PER_PAGE });
+  const reply = await instances.callAt<ListWatchersResponse>(target, ({ admin }, ...rest) =>
+    admin.listWatchers(request, ...rest),
+  );
+  return {
+    rows: reply.watchers.map(watcherRow),
+    next: reply.nextPageToken,
+    total: reply.totalSize,
+  };
+}
+
+async function listAudit(
+  { instances }: Sources,
+  { tenant: tenantId, subject, sessionId, maxAgeMs, cursor }: Request<"audit">,
+): Promise<Response<"audit">> {
+  const maxAge = maxAgeMs === 0 ? undefined : millisToDuration(maxAgeMs);
+  const rows: AuditRow[] = [];
+  let next = cursor;
+  for (let calls = 0; calls < AUDIT_CALLS_MAX && rows.length < AUDIT_PER_PAGE; calls += 1) {
+    const request = ListAuditEventsRequest.create({
+      ...{ tenantId, subject, sessionId, maxAge },
+      pageToken: next,
+      pageSize: AUDIT_PER_PAGE - rows.length,
+    });
+    const reply = await instances.call<ListAuditEventsResponse>(({ admin }, ...rest) =>
+      admin.listAuditEvents(request, ...rest),
+    );
+    rows.push(...reply.events.map(auditRow));
+    next = reply.nextPageToken;
+    if (next === "") break;
+  }
+  return { rows, next };
+}
+
+async function setIncident(
+  { instances }: Sources,
+  { lastsMs, maxStalenessMs, ...switches }: Request<"incident">,
+): Promise<Response<"incident">> {
+  const request = SetIncidentModeRequest.create({
+    ...switches,
+    lasts: millisToDuration(lastsMs),
+    maxStaleness: maxStalenessMs === undefined ? undefined : millisToDuration(maxStalenessMs),
+  });
+  const reply = await instances.call<SetIncidentModeResponse>(({ admin }, ...rest) =>
+    admin.setIncidentMode(request, ...rest),
+  );
+  return { effectiveWithinMs: millis(reply.effectiveWithin) };
+}

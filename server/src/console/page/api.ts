@@ -1,0 +1,187 @@
+/*
+ * The JSON that the page and the console's server exchange. It is private to the console. Times are
+ * ms since the epoch, and names of enum values are in lower case with spaces.
+ */
+
+/** The operations. Each is a POST to `/api/<name>`. */
+export interface Api {
+  info: Operation<object, Info>;
+  status: Operation<object, Status>;
+  sessions: Operation<User & Paged, Page<SessionRow>>;
+  session: Operation<{ sessionId: string }, SessionRow>;
+  revoke: Operation<RevokeRequest, Revoked>;
+  revocations: Operation<object, Feed>;
+  watchers: Operation<{ target: string } & Paged, Page<WatcherRow> & { total: number }>;
+  counts: Operation<{ tenant: string; days: number }, Counts>;
+  audit: Operation<User & Paged & { sessionId: string; maxAgeMs: number }, Page<AuditRow>>;
+  incident: Operation<Incident, { effectiveWithinMs: number | undefined }>;
+}
+
+interface Operation<Request, Response> {
+  request: Request;
+  response: Response;
+}
+
+/** The body of every response that is not 200. */
+export interface Failure {
+  /** `locked` means that the console refused the browser, and `denied` that the authority did. */
+  kind: "locked" | "denied" | "invalid" | "not-found" | "disconnected" | "failed";
+  message: string;
+  /** True if the request may have taken effect. */
+  uncertain: boolean;
+}
+
+/** A subject of a tenant. */
+export interface User {
+  tenant: string;
+  subject: string;
+}
+
+interface Paged {
+  cursor: string;
+}
+
+/** Part of a list. `next` is the next page's cursor, and is empty on the last page. */
+interface Page<Row> {
+  rows: Row[];
+  next: string;
+}
+
+/** How the console was started. */
+export interface Info {
+  targets: string[];
+  /** The tenant that forms start with. */
+  tenant: string;
+  /** The users of the demo. Empty for a real authority. */
+  sampleUsers: string[];
+}
+
+/** The state of one authority instance. */
+export interface Status {
+  target: string;
+  version: string;
+  store: string;
+  maxStalenessMs: number;
+  incident: Incident | undefined;
+}
+
+/** The restrictions of incident mode, and the time until they end. */
+export interface Incident {
+  lastsMs: number;
+  maxStalenessMs?: number | undefined;
+  stopCaching: boolean;
+  stopCreating: boolean;
+}
+
+/** A session, without the values of its attributes. */
+export interface SessionRow extends User {
+  sessionId: string;
+  state: string;
+  endReason: string;
+  browser: string;
+  userAgent: string;
+  deviceName: string;
+  deviceId: string;
+  address: string;
+  clientId: string;
+  origin: string;
+  policy: string;
+  actor: string;
+  aal: number;
+  amr: string[];
+  attributeNames: string[];
+  createdAtMs: number | undefined;
+  lastSeenAtMs: number | undefined;
+  idleExpiresAtMs: number | undefined;
+  expiresAtMs: number | undefined;
+  endedAtMs: number | undefined;
+}
+
+/** Revokes one session or, without `sessionId`, all sessions of the user. */
+export interface RevokeRequest extends User {
+  sessionId?: string | undefined;
+  reason: "ADMIN" | "CREDENTIAL_CHANGE" | "ACCOUNT_DISABLED" | "SECURITY_POLICY" | "USER_LOGOUT";
+  note: string;
+  requestId: string;
+}
+
+/** The result of a revocation. */
+export interface Revoked {
+  outcome: "revoked" | "already-revoked" | "not-found";
+  /** The authority's estimate, if all sessions of a user were revoked. */
+  count?: number;
+  /** Undefined if there is no bound. */
+  effectiveWithinMs: number | undefined;
+}
+
+/** The latest revocations, newest first. */
+export interface Feed {
+  /** Set while the watch is reconnecting. */
+  failure: Failure | undefined;
+  rows: FeedRow[];
+  /** The number of older rows that were discarded. */
+  discarded: number;
+}
+
+/** A revocation, a change that may include revocations, or a gap in the log. */
+export interface FeedRow extends User {
+  number: number;
+  atMs: number;
+  kind: "revoked" | "changed" | "gap";
+  scope: "session" | "subject" | "tenant" | "all";
+  sessionId: string;
+  /** Narrows the scope, as in "except 1 session". */
+  detail: string;
+  reason: string;
+  initiator: string;
+}
+
+/** A caching client of one authority instance. */
+export interface WatcherRow {
+  name: string;
+  instanceId: string;
+  caller: string;
+  sdkVersion: string;
+  lagEvents: number;
+  lastSyncAgeMs: number | undefined;
+  streaming: boolean;
+  staleAccepts: number | undefined;
+}
+
+/** Session counts. */
+export interface Counts {
+  active: number;
+  /** Oldest first. */
+  samples: Sample[];
+  sampleEveryMs: number;
+  days: Day[];
+}
+
+/** The number of active sessions at one time. */
+export interface Sample {
+  atMs: number;
+  value: number;
+}
+
+/** The statistics of one UTC day. */
+export interface Day {
+  atMs: number;
+  peak: number;
+  created: number;
+  revoked: number;
+  expired: number;
+  users: number;
+  partial: boolean;
+}
+
+/** An entry of the audit trail. */
+export interface AuditRow extends User {
+  eventId: string;
+  atMs: number | undefined;
+  action: string;
+  caller: string;
+  sessionId: string;
+  reason: string;
+  note: string;
+  status: string;
+}

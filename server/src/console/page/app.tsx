@@ -1,0 +1,146 @@
+import type { VNode } from "preact";
+import { useEffect, useRef } from "preact/hooks";
+
+import type { Info, Status } from "./api.js";
+import { Audit } from "./audit.js";
+import { SessionCounts } from "./counts.js";
+import { durationText } from "./format.js";
+import { IncidentMode, restrictionsText } from "./incident.js";
+import { Badge, Loaded, Text, type ViewProps } from "./parts.js";
+import { type Query, useQuery } from "./query.js";
+import { Revocations } from "./revocations.js";
+import { linkTo, type Route } from "./route.js";
+import { Services } from "./services.js";
+import { Users } from "./users.js";
+
+type View = readonly [id: string, title: string, lead: string, body: (props: ViewProps) => VNode];
+
+const VIEWS = [
+  ["users", "Users", "See where a user is logged in, and log them out.", Users],
+  [
+    "revocations",
+    "Revocations",
+    "Revocations since the console started, newest first.",
+    Revocations,
+  ],
+  [
+    "services",
+    "Services",
+    "Connected services, and their lag behind the revocation log.",
+    Services,
+  ],
+  ["counts", "Session counts", "Active sessions now, and for each day.", SessionCounts],
+  ["audit", "Audit trail", "Recorded actions and their callers, newest first.", Audit],
+  ["incident", "Incident mode", "Temporary restrictions for the whole deployment.", IncidentMode],
+] as const satisfies readonly View[];
+
+/** The whole page. */
+export function App({ route }: { route: Route }): VNode {
+  // This never calls the authority. It notices a console that has stopped or restarted.
+  const info = useQuery("info", {}, 2000);
+  if (info.data)
+    return <Shell route={route} info={info.data} isDown={info.failure !== undefined} />;
+  return (
+    <main class="alone">
+      <h1>Coatcheck console</h1>
+      {info.failure?.kind === "locked" ? (
+        <div class="notice warn" role="alert">
+          <strong>This browser needs a launch link</strong>
+          <p>
+            Open the latest link that <code>coatcheck console</code> printed in its terminal. Each
+            link works once, and restarting the console locks every browser.
+          </p>
+        </div>
+      ) : (
+        <Loaded query={info} needs="">
+          {() => undefined}
+        </Loaded>
+      )}
+    </main>
+  );
+}
+
+function Shell({ route, info, isDown }: { route: Route; info: Info; isDown: boolean }): VNode {
+  const status = useQuery("status", {}, 2000);
+  const [id, title, lead, Body]: View = VIEWS.find(([name]) => name === route.view) ?? VIEWS[0];
+  const { params } = route;
+  const { tenant = info.tenant } = params;
+  const heading = useRef<HTMLHeadingElement>(null);
+  const shown = useRef(id);
+  function focusHeading(): void {
+    heading.current?.focus();
+  }
+  useEffect(() => {
+    document.title = `${title} · Coatcheck console`;
+    if (shown.current !== id) focusHeading();
+    shown.current = id;
+  }, [id]);
+  return (
+    <div class="shell">
+      <header class="side">
+        <button class="skip" onClick={focusHeading}>
+          Skip to content
+        </button>
+        <div class="brand">
+          <img src="/icon.svg" alt="" /> Coatcheck
+          {info.sampleUsers.length > 0 && <Badge tone="warn">Demo</Badge>}
+        </div>
+        <nav aria-label="Views">
+          {VIEWS.map(([name, text]) => (
+            <a href={linkTo(name, { tenant })} aria-current={name === id ? "page" : undefined}>
+              {text}
+            </a>
+          ))}
+        </nav>
+        <Connection status={status} isDown={isDown} />
+      </header>
+      <main>
+        <Banner status={status} />
+        <h1 tabIndex={-1} ref={heading}>
+          {title}
+        </h1>
+        <p class="lead">{lead}</p>
+        <Body info={info} params={params} tenant={tenant} status={status} />
+      </main>
+    </div>
+  );
+}
+
+function Connection({ status, isDown }: { status: Query<Status>; isDown: boolean }): VNode {
+  const { data, failure } = status;
+  const isLimited = !isDown && failure?.kind === "denied";
+  const isLost = isDown || (failure !== undefined && !isLimited);
+  return (
+    <div class="connection" role="status">
+      {isLost && <Badge tone="bad">Disconnected</Badge>}
+      {isLimited && <Badge tone="warn">Limited access</Badge>}
+      {isLimited && <small>This caller cannot see whether incident mode is on.</small>}
+      {data && !isLost && <Badge tone="good">Connected</Badge>}
+      {data && (
+        <small>
+          <Text of={data.target} />
+        </small>
+      )}
+      {data && (
+        <small class="wide">
+          <Text of={`Version ${data.version}, ${data.store} store`} />
+        </small>
+      )}
+    </div>
+  );
+}
+
+function Banner({ status }: { status: Query<Status> }): VNode | undefined {
+  const incident = status.data?.incident;
+  return (
+    incident && (
+      <div class="banner">
+        <span role="alert">
+          <strong>Incident mode {status.failure ? "was on at the last contact" : "is on"}.</strong>{" "}
+          {restrictionsText(incident)}
+        </span>{" "}
+        {!status.failure && `It ends in ${durationText(incident.lastsMs)}.`}
+      </div>
+    )
+  );
+}

@@ -1,0 +1,194 @@
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+
+import type { Failure, Info, Status } from "./api.js";
+import type { Query } from "./query.js";
+import { linkTo, type Route } from "./route.js";
+
+/** What every view receives. */
+export interface ViewProps {
+  readonly info: Info;
+  readonly params: Route["params"];
+  /** The tenant of the route, or else the console's default. */
+  readonly tenant: string;
+  readonly status: Query<Status>;
+}
+
+/** Control and format characters, except the two joiners that scripts and emoji need. */
+const INVISIBLE = /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
+
+/** Shows text from outside. It cannot reorder its surroundings or hide characters. */
+export function Text({ of, or = "–" }: { of: string; or?: string }): VNode {
+  if (of === "") return <span class="muted">{or}</span>;
+  const shown = of.replace(
+    INVISIBLE,
+    (found) => `\\u{${found.codePointAt(0)?.toString(16) ?? ""}}`,
+  );
+  return <bdi>{shown}</bdi>;
+}
+
+/** Links to a user's devices. */
+export function UserLink({ tenant, subject }: { tenant: string; subject: string }): VNode {
+  return (
+    <a href={linkTo("users", { tenant, subject })}>
+      <Text of={subject} />
+    </a>
+  );
+}
+
+/** Links to one session. */
+export function SessionLink({ tenant, sessionId }: { tenant: string; sessionId: string }): VNode {
+  return (
+    <a class="id" href={linkTo("users", { tenant, session: sessionId })}>
+      <Text of={sessionId} />
+    </a>
+  );
+}
+
+/** A short status with a colour. */
+export function Badge(props: { tone: "good" | "warn" | "bad"; children: string }): VNode {
+  return <span class={`badge ${props.tone}`}>{props.children}</span>;
+}
+
+/** Says that there is nothing to show. */
+export function Empty(props: { title: string; children?: ComponentChildren }): VNode {
+  return (
+    <div class="empty" role="status">
+      <strong>{props.title}</strong>
+      <p>{props.children}</p>
+    </div>
+  );
+}
+
+const TITLES: Readonly<Record<Failure["kind"], string>> = {
+  locked: "Locked",
+  denied: "Access denied",
+  invalid: "Check your input",
+  "not-found": "Not found",
+  disconnected: "Disconnected",
+  failed: "The request failed",
+};
+
+/** Explains a failure. `needs` names the roles and tenants that the request requires. */
+export function Problem(props: {
+  failure: Failure;
+  needs: string;
+  title?: string;
+  children?: ComponentChildren;
+}): VNode {
+  const { kind, message } = props.failure;
+  return (
+    <div class={`notice ${kind === "denied" || kind === "failed" ? "bad" : "warn"}`} role="alert">
+      <strong>{props.title ?? TITLES[kind]}</strong>
+      {kind === "denied" && <p>The console's caller needs the role {props.needs}.</p>}
+      <p>
+        <Text of={`${message}.`} />
+      </p>
+      {props.children}
+    </div>
+  );
+}
+
+/** Shows a read's loading state, its failure, and its data. */
+export function Loaded<Data>(props: {
+  query: Query<Data>;
+  needs: string;
+  children: (data: Data) => ComponentChildren;
+}): VNode {
+  const { data, failure, refresh } = props.query;
+  const isOutage = failure?.kind === "disconnected" || failure?.kind === "failed";
+  return (
+    <>
+      {failure && (
+        <Problem failure={failure} needs={props.needs}>
+          {isOutage && (
+            <p>Retrying automatically. {data !== undefined && "The data below may be outdated."}</p>
+          )}
+          {failure.kind === "denied" && (
+            <button class="quiet" onClick={refresh}>
+              Check again
+            </button>
+          )}
+        </Problem>
+      )}
+      {data !== undefined && props.children(data)}
+      {data === undefined && failure === undefined && (
+        <p class="empty" role="status">
+          <span aria-busy="true" /> Loading…
+        </p>
+      )}
+    </>
+  );
+}
+
+/** A table. On a narrow screen, each row becomes a list of labelled values. */
+export function Table<Row>(props: {
+  label: string;
+  rows: readonly Row[];
+  rowKey?: (row: Row) => string | number;
+  /** The cells of a row, by column heading. */
+  columns: Readonly<Record<string, (row: Row) => ComponentChildren>>;
+}): VNode {
+  const columns = Object.entries(props.columns);
+  return (
+    <table aria-label={props.label}>
+      <thead>
+        <tr>
+          {columns.map(([heading]) => (
+            <th scope="col">{heading}</th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>
+        {props.rows.map((row, index) => (
+          <tr key={props.rowKey?.(row) ?? index}>
+            {columns.map(([heading, cell]) => (
+              <td data-label={heading}>
+                <div>{cell(row)}</div>
+              </td>
+            ))}
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+/** The position in a paged list. */
+interface Pages {
+  readonly cursor: string;
+  /** The cursors of the pages after the first, up to the current one. */
+  readonly trail: readonly string[];
+  readonly setTrail: (trail: readonly string[]) => void;
+}
+
+/** Starts at the first page. */
+export function usePages(): Pages {
+  const [trail, setTrail] = useState<readonly string[]>([]);
+  return { cursor: trail.at(-1) ?? "", trail, setTrail };
+}
+
+/** Previous and Next. They are never `disabled` or removed once used, which would drop the focus. */
+export function Pager({ pages, next = "" }: { pages: Pages; next: string | undefined }): VNode {
+  const { trail, setTrail } = pages;
+  const [wasUsed, setUsed] = useState(false);
+  function button(name: string, isPossible: boolean, to: readonly string[]): VNode {
+    function go(): void {
+      if (!isPossible) return;
+      setUsed(true);
+      setTrail(to);
+    }
+    return (
+      <button class="quiet" aria-disabled={!isPossible} onClick={go}>
+        {name}
+      </button>
+    );
+  }
+  return (
+    <div class="pager" hidden={!wasUsed && next === ""}>
+      {button("Previous", trail.length > 0, trail.slice(0, -1))}
+      <span role="status">Page {trail.length + 1}</span>
+      {button("Next", next !== "", [...trail, next])}
+    </div>
+  );
+}

@@ -1,0 +1,83 @@
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+
+import type { Feed, FeedRow } from "./api.js";
+import { clockText, countText, timeText } from "./format.js";
+import { Badge, Empty, Loaded, SessionLink, Table, Text, UserLink } from "./parts.js";
+import { useQuery } from "./query.js";
+
+/** Shows revocations as they happen. */
+export function Revocations(): VNode {
+  const query = useQuery("revocations", {}, 1000);
+  const [paused, setPaused] = useState<Feed>();
+  const feed = query.data;
+  const failure = query.failure ?? feed?.failure;
+  const data = failure !== undefined && feed?.rows.length === 0 ? undefined : (paused ?? feed);
+  function toggle(): void {
+    setPaused(paused ? undefined : feed);
+  }
+  return (
+    <Loaded query={{ ...query, data, failure }} needs="validator or admin">
+      {({ rows, discarded }) => (
+        <section>
+          <header class="bar">
+            <div role="status">
+              {paused && <Badge tone="warn">Paused</Badge>}
+              {!paused && !failure && <Badge tone="good">Live</Badge>}
+            </div>
+            <button class="quiet" onClick={toggle}>
+              {paused ? "Resume" : "Pause"}
+            </button>
+          </header>
+          {rows.length === 0 ? (
+            <Empty title="No revocations yet">
+              Revocations appear here as they happen. The audit trail has earlier ones.
+            </Empty>
+          ) : (
+            <Table
+              label="Revocations"
+              rows={rows}
+              rowKey={(row) => row.number}
+              columns={{
+                "Time (UTC)": ({ atMs }) => <time title={timeText(atMs)}>{clockText(atMs)}</time>,
+                Event: eventOf,
+                Tenant: ({ tenant }) => <Text of={tenant} />,
+                Reason: ({ reason }) => <Text of={reason} />,
+                "Initiated by": ({ initiator }) => <Text of={initiator} />,
+              }}
+            />
+          )}
+          {discarded > 0 && (
+            <p class="muted">
+              Not shown: {countText(discarded, "older event")}. See the audit trail.
+            </p>
+          )}
+        </section>
+      )}
+    </Loaded>
+  );
+}
+
+function eventOf(row: FeedRow): ComponentChildren {
+  if (row.kind === "gap") {
+    return (
+      <>
+        <Badge tone="warn">Gap</Badge> Revocations may be missing here. See the audit trail.
+      </>
+    );
+  }
+  return (
+    <>
+      {row.scope === "session" && ["Session ", <SessionLink {...row} />]}
+      {row.scope === "subject" && ["All sessions of ", <UserLink {...row} />]}
+      {row.scope === "tenant" && <strong>Sessions of the whole tenant</strong>}
+      {row.scope === "all" && <strong>All sessions of every tenant</strong>}
+      {row.kind === "changed" && <small>Changed: some of them may have been revoked</small>}
+      {row.detail !== "" && (
+        <small>
+          <Text of={row.detail} />
+        </small>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,103 @@
+import {
+  type AuditEvent,
+  type Duration,
+  type PeriodStats,
+  RevocationReason,
+  type Session,
+  SessionState,
+  type Timestamp,
+  type Watcher,
+} from "@coatcheck/proto";
+import { status } from "@grpc/grpc-js";
+
+import { describeUserAgent } from "../base/user-agent.js";
+import { floorMillis } from "../codec/convert.js";
+import type { AuditRow, Day, SessionRow, WatcherRow } from "./page/api.js";
+
+/*
+ * Converts messages of the API for the page. Every field is named here, so a field that is added to
+ * the API does not reach the browser by accident.
+ */
+
+/** Omits the values of attributes, because applications keep secrets in them. */
+export function sessionRow(session: Session): SessionRow {
+  const { id = "", name = "", ipAddress = "", userAgent = "" } = session.device ?? {};
+  return {
+    sessionId: session.sessionId,
+    tenant: session.tenantId,
+    subject: session.subject,
+    state: nameOf(SessionState, session.state),
+    endReason: nameOf(RevocationReason, session.ended?.reason ?? 0),
+    browser: describeUserAgent(userAgent),
+    userAgent,
+    deviceName: name,
+    deviceId: id,
+    address: ipAddress,
+    clientId: session.clientId,
+    origin: session.origin,
+    policy: session.policy,
+    actor: session.actor,
+    aal: session.aal,
+    amr: [...session.amr],
+    attributeNames: [...session.attributes.keys()].sort(),
+    createdAtMs: millis(session.createdAt),
+    lastSeenAtMs: millis(session.lastSeenAt),
+    idleExpiresAtMs: millis(session.idleExpiresAt),
+    expiresAtMs: millis(session.absoluteExpiresAt),
+    endedAtMs: millis(session.ended?.at),
+  };
+}
+
+/** Converts an entry of ListWatchers. */
+export function watcherRow(watcher: Watcher): WatcherRow {
+  return {
+    name: watcher.clientName,
+    instanceId: watcher.instanceId,
+    caller: watcher.caller,
+    sdkVersion: watcher.sdkVersion,
+    lagEvents: Number(watcher.lagEvents),
+    lastSyncAgeMs: millis(watcher.lastSyncAge),
+    streaming: watcher.streaming,
+    staleAccepts: watcher.staleAllowed ? Number(watcher.staleAccepts) : undefined,
+  };
+}
+
+/** Converts the statistics of one day. */
+export function dayRow(day: PeriodStats): Day {
+  return {
+    atMs: millis(day.from) ?? 0,
+    peak: Number(day.peakSessions),
+    created: Number(day.created),
+    revoked: day.revoked.reduce((sum, { count }) => sum + Number(count), 0),
+    expired: Number(day.expiredIdle + day.expiredAbsolute),
+    users: Number(day.uniqueSubjects),
+    partial: day.partial,
+  };
+}
+
+/** Converts an entry of the audit trail. */
+export function auditRow(event: AuditEvent): AuditRow {
+  return {
+    eventId: event.eventId,
+    atMs: millis(event.at),
+    action: event.method.slice(event.method.lastIndexOf("/") + 1),
+    caller: event.caller,
+    tenant: event.tenantId,
+    subject: event.subject,
+    sessionId: event.sessionId,
+    reason: nameOf(RevocationReason, event.reason),
+    note: event.reasonAdmin,
+    status: status[event.statusCode] ?? String(event.statusCode),
+  };
+}
+
+/** Converts an optional time to ms. */
+export function millis(value: Duration | Timestamp | undefined): number | undefined {
+  return value && floorMillis(value);
+}
+
+function nameOf(names: Readonly<Record<string, number>>, value: number): string {
+  if (value === 0) return "";
+  const name = Object.keys(names).find((key) => names[key] === value) ?? String(value);
+  return name.toLowerCase().replaceAll("_", " ");
+}
