@@ -10,6 +10,7 @@ import { addAuditCommand } from "./audit.js";
 import { addConfigurationCommands } from "./configuration.js";
 import { connect, type ConnectionOptions } from "./connection.js";
 import { addCreateSessionCommand } from "./create-session.js";
+import { addConsoleCommand } from "./console.js";
 import { addDoctorCommand } from "./doctor.js";
 import { addEdgeCommand } from "./edge.js";
 import { environmentFileOption } from "./environment-file.js";
@@ -88,7 +89,7 @@ function createRoot(): Command {
     .addOption(
       new Option(
         "--target <address>",
-        "gRPC address of the authority; if you repeat this option, probe uses every address and other commands use the last",
+        "gRPC address of the authority; if you repeat this option, probe and console use every address and other commands use the last",
       )
         .env("COATCHECK_TARGET")
         .default(DEFAULT_TARGETS, DEFAULT_ADDRESS)
@@ -152,10 +153,12 @@ export function createProgram(): Command {
   }
   addDoctorCommand(program, printer);
   addRestoreCommand(program, printer);
-  addProbeCommand(program, () => {
+  function everyAuthority(): { authorities: ConnectionOptions[]; print: Printer } {
     const { target: targets, ...options } = program.opts<GlobalOptions>();
     return { authorities: targets.map((target) => ({ ...options, target })), print: printer() };
-  });
+  }
+  addProbeCommand(program, everyAuthority);
+  addConsoleCommand(program, everyAuthority);
   addConfigurationCommands(program, printer);
   addArchiveCommands(program);
   for (const command of program.commands) {
