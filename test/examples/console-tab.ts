@@ -1,0 +1,101 @@
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+
+import type { Browser, Page } from "playwright-core";
+import { expect, onTestFinished } from "vitest";
+
+const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+
+/** The console in a new browser profile. Any script error or CSP violation fails the test. */
+export class ConsoleTab {
+  readonly page: Page;
+  /** The URL of every request. */
+  readonly urls: string[] = [];
+  readonly #bodies: Promise<string>[] = [];
+
+  private constructor(page: Page) {
+    this.page = page;
+    const errors: string[] = [];
+    page.on("request", (request) => this.urls.push(request.url()));
+    page.on("response", (response) => this.#bodies.push(response.text().catch(() => "")));
+    page.on("pageerror", (error) => errors.push(error.message));
+    page.on("console", (message) => {
+      const isStatus = message.text().startsWith("Failed to load resource");
+      if (message.type() === "error" && !isStatus) errors.push(message.text());
+    });
+    onTestFinished(async () => {
+      await page.context().close();
+      expect(errors).toEqual([]);
+    });
+  }
+
+  static async open(browser: Browser, link: string): Promise<ConsoleTab> {
+    const context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
+    context.setDefaultTimeout(60_000);
+    const tab = new ConsoleTab(await context.newPage());
+    await tab.page.goto(link);
+    return tab;
+  }
+
+  /** Returns the bodies of all responses so far. */
+  async received(): Promise<string> {
+    return (await Promise.all(this.#bodies)).join("\n");
+  }
+
+  async go(view: string): Promise<void> {
+    await this.page.getByRole("navigation").getByRole("link", { name: view }).click();
+    await this.page.getByRole("heading", { name: view, level: 1 }).waitFor();
+  }
+
+  async search(subject: string, tenant = "acme"): Promise<void> {
+    await this.page.getByLabel("Tenant").fill(tenant);
+    await this.page.getByLabel("User", { exact: true }).fill(subject);
+    await this.click("Search");
+  }
+
+  async click(name: string): Promise<void> {
+    await this.page.getByRole("button", { name, exact: true }).first().click();
+  }
+
+  /** Waits until the view shows a text. */
+  async sees(text: string | RegExp): Promise<void> {
+    await this.page.getByRole("main").getByText(text).first().waitFor();
+  }
+
+  /** Returns the text of the focused element. */
+  async focused(): Promise<string> {
+    return await this.page.evaluate("document.activeElement.textContent");
+  }
+
+  /** Presses Tab until the element with this text has the focus, and then Enter. */
+  async tabAndEnter(text: string): Promise<void> {
+    for (let presses = 0; presses < 60 && (await this.focused()) !== text; presses += 1) {
+      await this.page.keyboard.press("Tab");
+    }
+    expect(await this.focused()).toBe(text);
+    await this.page.keyboard.press("Enter");
+  }
+
+  /** Returns axe-core's findings and any sideways scrolling, narrow and dark, then wide and light. */
+  async defects(): Promise<string[]> {
+    const found: string[] = [];
+    if (await this.page.evaluate<boolean>("typeof axe === 'undefined'"))
+      await this.page.evaluate(AXE);
+    for (const [width, colorScheme] of [
+      [390, "dark"],
+      [1280, "light"],
+    ] as const) {
+      await this.page.setViewportSize({ width, height: 800 });
+      await this.page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
+      const defects = await this.page.evaluate<string[]>(`(async () => {
+        await new Promise(requestAnimationFrame);
+        await Promise.allSettled(document.getAnimations().map(({ finished }) => finished));
+        const { violations } = await axe.run({ preload: false, resultTypes: ["violations"] });
+        const wide = document.documentElement.scrollWidth > innerWidth ? ["scrolls sideways"] : [];
+        return [...wide, ...violations.map(({ id, nodes }) => id + " " + nodes[0].html)];
+      })()`);
+      found.push(...defects.map((defect) => `${width}: ${defect}`));
+    }
+    return found;
+  }
+}
