@@ -1,4 +1,9 @@
-import { CONNECTION_FAILURES, connectionFailureOf, ErrorInfo, Status } from "@coatcheck/proto";
+import {
+  connectionFailureOf,
+  describeConnectionFailure,
+  ErrorInfo,
+  Status,
+} from "@coatcheck/proto";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
 import type { Failure } from "./page/api.js";
@@ -35,7 +40,8 @@ const UNCERTAIN_REASONS = new Set([
 export function toConsoleError(error: ServiceError, target: string): ConsoleError {
   const neverSent = connectionFailureOf(error.details);
   if (neverSent !== undefined) {
-    return new ConsoleError("disconnected", `${target}: ${CONNECTION_FAILURES[neverSent]}`);
+    const why = describeConnectionFailure(neverSent, error.details);
+    return new ConsoleError("disconnected", `${target}: ${why}`);
   }
   const kind = KINDS[error.code] ?? "failed";
   const reason = reasonOf(error);

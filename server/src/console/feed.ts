@@ -8,7 +8,7 @@ import {
   type SessionClientOptions,
   type WatchEvent,
 } from "@coatcheck/client";
-import { CONNECTION_FAILURES } from "@coatcheck/proto";
+import { describeConnectionFailure } from "@coatcheck/proto";
 
 import { systemClock } from "../base/clock.js";
 import { ConsoleError } from "./failure.js";
@@ -21,7 +21,8 @@ const SAME_EVENT_MS = 1000;
 const NO_TARGET = { tenant: "", subject: "", sessionId: "", detail: "", initiator: "" };
 
 /** How the SDK reaches one authority instance. */
-export type WatchTarget = Pick<SessionClientOptions, "target" | "credentials" | "serviceKey">;
+export type WatchTarget = Required<Pick<SessionClientOptions, "target" | "credentials">> &
+  Pick<SessionClientOptions, "serviceKey" | "serviceKeyFile">;
 
 /**
  * Keeps the latest revocations of all tenants that the caller may access. All tabs share its one
@@ -133,13 +134,18 @@ export class RevocationFeed {
 }
 
 /** Goes on without a key that the SDK refuses. It can be a placeholder that no authority checks. */
-function createClient({ serviceKey, ...target }: WatchTarget): SessionClient {
-  const options = { ...target, tenantIds: "*", clientName: "coatcheck-console" } as const;
+function createClient(given: WatchTarget): SessionClient {
+  const options = { tenantIds: "*", clientName: "coatcheck-console" } as const;
   try {
-    return createSessionClient({ ...options, ...(serviceKey !== undefined && { serviceKey }) });
+    return createSessionClient({ ...given, ...options });
   } catch (error) {
-    if (!(error instanceof InvalidArgumentError) || error.option !== "serviceKey") throw error;
-    return createSessionClient(options);
+    const isKey = error instanceof InvalidArgumentError && error.option.startsWith("serviceKey");
+    if (!isKey) throw error;
+    return createSessionClient({
+      target: given.target,
+      credentials: given.credentials,
+      ...options,
+    });
   }
 }
 
@@ -183,6 +189,6 @@ function failureOf(error: unknown): Failure {
   const message =
     connectionFailure === undefined
       ? error.message.replace(/^WatchRevocations \w+: /, "")
-      : CONNECTION_FAILURES[connectionFailure];
+      : describeConnectionFailure(connectionFailure, error.message);
   return { kind: isDenied ? "denied" : "disconnected", message, uncertain: false };
 }

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type Command, InvalidArgumentError } from "commander";
 
 import type { ConsoleOptions } from "../../console/console.js";
-import { connect, type ConnectionOptions, readSecurity, readServiceKey } from "./connection.js";
+import { connect, type ConnectionOptions, readServiceKey, sdkOptions } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import { untilStopped } from "./long-running.js";
 import type { Printer } from "./print.js";
@@ -59,12 +59,8 @@ async function run({ print, serviceKey, ...launch }: Launch, stop: AbortSignal):
   const { startConsole } = await import("../../console/console.js");
   const distinct = new Map(launch.authorities.map((options) => [options.target, options]));
   const authorities = [...distinct.values()].map((options) => ({
+    watch: sdkOptions(options, serviceKey),
     instance: connect(options, serviceKey),
-    watch: {
-      target: options.target,
-      credentials: readSecurity(options),
-      ...(serviceKey !== undefined && { serviceKey }),
-    },
   }));
   let intro = "Open the console with this link, which works once. Press Ctrl-C to stop.";
   function onLink(url: string): void {
