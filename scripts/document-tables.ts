@@ -358,6 +358,14 @@ function outboundTable(): string {
         "reports and counts the error, and retries in the next round",
       ],
       [
+        "`coatcheck console`",
+        "the authority, each `--target`",
+        "1 connection, and 1 watch stream to one of the targets",
+        "part of the call timeout",
+        formatDuration(COMMAND_DEADLINE_MS),
+        "shows the error, tries the next target, and repeats reads",
+      ],
+      [
         "the image's health check",
         "the authority in the same container",
         "1 connection",

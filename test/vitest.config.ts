@@ -14,6 +14,7 @@ import { openShipped } from "./model/parts/open-shipped.js";
 
 /** Suites that spend their time on child processes, failovers, real timeouts or volume. */
 const SLOW = [
+  "console/",
   "fault/",
   ...["redis/cluster", "redis/sentinel", "redis/deposed-primary", "redis/store-state"],
   ...["redis/doctor", "redis/preflight", "redis/import", "redis/operator", "redis/otlp"],
