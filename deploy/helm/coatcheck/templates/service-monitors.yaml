@@ -1,0 +1,23 @@
+{{- $monitor := .Values.metrics.serviceMonitor }}
+{{- if $monitor.enabled }}
+{{- range $component := splitList " " (include "coatcheck.components" .) }}
+{{- $this := list $ $component }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "coatcheck.name" $this }}
+  labels: {{- merge (dict) $monitor.labels (include "coatcheck.labels" $this | fromYaml) | toYaml | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {{- include "coatcheck.selector" $this | nindent 6 }}
+  endpoints:
+    - port: metrics
+      interval: {{ $monitor.interval }}
+      relabelings:
+        # The alert rules expect the job "coatcheck", and the default is the name of the Service.
+        - action: replace
+          targetLabel: job
+          replacement: {{ include "coatcheck.name" $this }}
+{{- end }}
+{{- end }}
