@@ -55,6 +55,7 @@ const GLOBAL_SETUP: Readonly<Record<string, string>> = {
   redis: REDIS,
   fault: REDIS,
   foreign: REDIS,
+  deploy: "deploy/global-setup.ts",
   proxies: "proxies/global-setup.ts",
   versions: "versions/support/global-setup.ts",
 };
