@@ -39,8 +39,8 @@ caSecret: { name: "", key: ca.crt }
 
 authority:
   replicas: 2
-  # The authority's configuration file. `callers` is required. Helm reads an unquoted `off` as false
-  # and `007` as 7, so quote such values.
+  # The authority's configuration file. `callers` is required. Quote names that Helm would read as
+  # a number or a boolean, such as 007 and no.
   config: {}
   tls:
     # mutual: every client needs a certificate.
@@ -82,7 +82,7 @@ authority:
 edge:
   enabled: false
   replicas: 2
-  # The edge's configuration file. `rules` is required.
+  # The edge's configuration file. `tenant` and `rules` are required.
   config: {}
   tls:
     # mutual: the proxy needs a certificate.

@@ -1,15 +1,9 @@
-{{/* The sorted tenants of the edge's rules, as a JSON list. */}}
+{{/* The edge's tenants, sorted, as a JSON list. */}}
 {{- define "coatcheck.edgeTenants" -}}
 {{- $config := .Values.edge.config -}}
-{{- $tenants := list -}}
-{{- range $name, $rule := $config.rules -}}
-{{- $tenant := get ($rule | default dict) "tenant" | default $config.tenant -}}
-{{- if not (and $tenant (kindIs "string" $tenant)) -}}
-{{- fail (printf "edge.config.tenant or edge.config.rules.%s.tenant must be a string" $name) -}}
-{{- end -}}
-{{- $tenants = append $tenants $tenant -}}
-{{- end -}}
-{{- $tenants | uniq | sortAlpha | toJson -}}
+{{- $tenants := list $config.tenant -}}
+{{- range $config.rules }}{{ $tenants = append $tenants (get (. | default dict) "tenant") }}{{ end -}}
+{{- $tenants | compact | uniq | sortAlpha | toJson -}}
 {{- end -}}
 
 {{/* Not empty if the values define the edge's caller, so that the chart must not add it. */}}
@@ -27,6 +21,11 @@
 {{- $names := list (include "coatcheck.host" (list . "edge")) -}}
 {{- $caller := dict "name" "edge" "roles" $roles "tenants" $tenants "dns_names" $names -}}
 {{- $_ := set $config "callers" (append $config.callers $caller) -}}
+{{- end -}}
+{{- /* Helm reads an unquoted `off` as false. */ -}}
+{{- range $policy := $config.policies -}}
+{{- $binding := get ($policy | default dict) "binding" | default dict -}}
+{{- range $key, $value := $binding }}{{ if eq (toJson $value) "false" }}{{ $_ := set $binding $key "off" }}{{ end }}{{ end -}}
 {{- end -}}
 {{- toYaml $config -}}
 {{- end -}}

@@ -65,9 +65,9 @@ livenessProbe:
   failureThreshold: 3
 readinessProbe:
   httpGet: { path: /readyz, port: health }
-  periodSeconds: 2
+  periodSeconds: 1
   timeoutSeconds: 2
-  failureThreshold: 2
+  failureThreshold: 3
 lifecycle:
   # Keeps serving until the Services have stopped sending new connections to this pod.
   preStop:
@@ -152,7 +152,7 @@ $files maps each path in the volume to the name and key of a Secret.
 {{- $authority := .Values.authority -}}
 {{ include "coatcheck.storeEnv" . }}
 - { name: COATCHECK_LISTEN, value: "{{ include "coatcheck.anyAddress" . }}:7443" }
-- { name: COATCHECK_HEALTH_LISTEN, value: "{{ include "coatcheck.anyAddress" . }}:7444" }
+- { name: COATCHECK_HEALTH_LISTEN, value: "{{ include "coatcheck.anyAddress" . }}:7453" }
 - { name: COATCHECK_METRICS_LISTEN, value: "{{ include "coatcheck.anyAddress" . }}:9464" }
 {{- if $authority.journal.enabled }}
 - { name: COATCHECK_JOURNAL_DIR, value: /var/lib/coatcheck/journal }

@@ -31,7 +31,7 @@ spec:
             {{- with $authority.env }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - { name: grpc, containerPort: 7443 }
-            - { name: health, containerPort: 7444 }
+            - { name: health, containerPort: 7453 }
             - { name: metrics, containerPort: 9464 }
           {{- include "coatcheck.lifecycle" $this | nindent 10 }}
           # Shows a configuration error in `kubectl describe pod`.

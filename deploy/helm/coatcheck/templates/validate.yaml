@@ -40,8 +40,8 @@ because a schema error would print it, with any password in it.
 {{- end -}}
 
 {{- if $edge.enabled -}}
-{{- if not $edge.config.rules -}}
-{{- $errors = append $errors "edge.config.rules is required" -}}
+{{- if not (and $edge.config.tenant $edge.config.rules) -}}
+{{- $errors = append $errors "edge.config.tenant and edge.config.rules are required" -}}
 {{- end -}}
 {{- if and .Values.networkPolicy.enabled (not $edge.allowFrom) -}}
 {{- $errors = append $errors "edge.allowFrom must select your proxy, or the network policy blocks it" -}}
