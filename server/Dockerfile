@@ -1,6 +1,9 @@
 # The authority as a container: docker build -f server/Dockerfile -t coatcheck .
 
-FROM node:24-bookworm-slim AS base
+# Any base with a shell, npm and Node 22.14 or later.
+ARG BASE_IMAGE=docker.io/library/node:24-bookworm-slim
+
+FROM ${BASE_IMAGE} AS base
 WORKDIR /coatcheck
 COPY package.json package-lock.json ./
 COPY proto/package.json proto/
@@ -8,17 +11,25 @@ COPY client/package.json client/
 COPY server/package.json server/
 
 FROM base AS build
-RUN npm ci --ignore-scripts --no-audit --no-fund
+# Of the development dependencies, install only the compiler. The lock file still decides versions.
+RUN node -e 'const manifest = require("./package.json"); \
+  const { typescript, "@types/node": types } = manifest.devDependencies; \
+  manifest.devDependencies = { typescript, "@types/node": types }; \
+  fs.writeFileSync("package.json", JSON.stringify(manifest));' \
+  && npm ci --ignore-scripts --no-audit --no-fund
 COPY tsconfig.json ./
 COPY proto proto
 COPY client client
 COPY server server
-RUN node_modules/.bin/tsc --build server
+RUN node_modules/.bin/tsc --build --noCheck server
 
 FROM base AS runtime-modules
-RUN npm ci --ignore-scripts --no-audit --no-fund --omit=dev --workspace=server
+# Express and Fastify are optional peers of the SDK as well as development dependencies, so npm
+# leaves them out only if both kinds are omitted.
+RUN npm ci --ignore-scripts --no-audit --no-fund --omit=dev --omit=optional --workspace=server
 
-FROM node:24-bookworm-slim
+FROM ${BASE_IMAGE}
+LABEL org.opencontainers.image.title=coatcheck org.opencontainers.image.licenses=Apache-2.0
 ENV NODE_ENV=production
 # Listen on every interface of the container. This requires TLS, or COATCHECK_DANGEROUS_PLAINTEXT=1
 # on a trusted network.
@@ -32,14 +43,19 @@ COPY --from=build /coatcheck/client/dist client/dist
 COPY --from=build /coatcheck/server/dist server/dist
 COPY server/edge server/edge
 COPY server/lua server/lua
+COPY server/redis server/redis
+COPY server/LICENSE ./
 
 WORKDIR /coatcheck/server
+# The flag stops SIGUSR1 from opening a debugger before the server has installed its own handler.
+RUN printf '#!/bin/sh\nexec node --disable-sigusr1 %s "$@"\n' "$PWD/dist/cli/coatcheck.js" \
+  > /usr/local/bin/coatcheck && chmod 755 /usr/local/bin/coatcheck
 # A new volume for the revocation journal inherits the owner of its mount point.
-RUN install -d -o node -g node /var/lib/coatcheck
-USER node
+RUN install -d -o 1000 -g 1000 /var/lib/coatcheck
+# The user `node` of the default base. Kubernetes can verify runAsNonRoot only for a number.
+USER 1000:1000
 EXPOSE 7443
 # Check liveness and not readiness, so that a Redis outage does not restart every instance.
 HEALTHCHECK --interval=10s --timeout=4s --start-period=10s --retries=3 \
   CMD ["node", "dist/cli/health.js", "liveness"]
-# The flag stops SIGUSR1 from opening a debugger before the server has installed its own handler.
 CMD ["node", "--disable-sigusr1", "dist/main.js"]
