@@ -4,6 +4,7 @@
 #
 # The instances listen on 127.0.0.1:7443 and 127.0.0.1:7444. Set REDIS_PASSWORD (letters and digits
 # only) in the environment or in a `.env` file in this directory. The default is only for trials.
+# REDIS_MAXMEMORY sets Redis's memory limit, which is 1gb by default.
 #
 # The profile `observability` adds Grafana on 127.0.0.1:3000, Prometheus on 9090 and Jaeger on
 # 16686:
@@ -21,14 +22,16 @@ x-authority: &authority
     # The instances have no TLS certificates. Their plaintext traffic stays in the Compose network,
     # and the published ports are on loopback. Configure TLS for any other deployment.
     COATCHECK_DANGEROUS_PLAINTEXT: "1"
-    # This port is not published.
+    COATCHECK_JOURNAL_DIR: /var/lib/coatcheck/journal
+    # These two ports are not published.
+    COATCHECK_HEALTH_LISTEN: "127.0.0.1:7453"
     COATCHECK_METRICS_LISTEN: "0.0.0.0:9464"
     OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: "${OTEL_EXPORTER_OTLP_TRACES_ENDPOINT:-}"
   depends_on:
     redis:
       condition: service_healthy
   healthcheck:
-    # Check readiness: Redis is reachable and accepts writes. The image's default checks liveness.
+    # Requests /readyz: Redis is reachable and accepts writes. The image's default checks liveness.
     test: ["CMD", "node", "dist/cli/health.js"]
     interval: 5s
     timeout: 4s
@@ -56,6 +59,7 @@ services:
       REDISCLI_AUTH: "${REDIS_PASSWORD:-for-trying-out}"
     # The password is passed in a file, because other processes can read command-line arguments.
     #
+    # maxmemory: the authority refuses logins near this limit, which leaves memory for revocations.
     # noeviction: evicting a session would log its user out, and evicting the log would lose
     # revocations.
     # hash-max-listpack-value: session data is longer than the default of 64 bytes, so Redis would
@@ -73,6 +77,7 @@ services:
         && exec redis-server /tmp/redis.conf
         --dir /data
         --appendonly yes
+        --maxmemory ${REDIS_MAXMEMORY:-1gb}
         --maxmemory-policy noeviction
         --hash-max-listpack-value 2048
     volumes:
@@ -91,11 +96,15 @@ services:
     <<: *authority
     ports:
       - "127.0.0.1:7443:7443"
+    volumes:
+      - journal-a:/var/lib/coatcheck
 
   authority-b:
     <<: *authority
     ports:
       - "127.0.0.1:7444:7443"
+    volumes:
+      - journal-b:/var/lib/coatcheck
 
   prometheus:
     <<: *observability
@@ -131,3 +140,5 @@ services:
 
 volumes:
   redis-data:
+  journal-a:
+  journal-b:
