@@ -1,4 +1,5 @@
-# Publishes a tag to npm with provenance. A maintainer starts it by hand, on that tag.
+# Publishes a tag to npm with provenance, and builds its container image. A maintainer starts it by
+# hand, on that tag.
 name: release
 
 on: workflow_dispatch
@@ -45,8 +46,30 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y redis-server
       - run: npm run test:packages -- --tarballs release
 
+  # The image is an artifact of the run, and is not pushed to a registry.
+  image:
+    needs: pack
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: { persist-credentials: false }
+      - run: echo "IMAGE=coatcheck:${GITHUB_REF_NAME#v}" >> "$GITHUB_ENV"
+      - run: >-
+          docker build --file server/Dockerfile --tag "$IMAGE"
+          --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}"
+          --label "org.opencontainers.image.revision=$GITHUB_SHA"
+          --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
+      - name: The image becomes ready
+        run: |
+          docker tag "$IMAGE" coatcheck
+          docker compose up --no-build --wait --wait-timeout 120
+      - run: docker save --output image.tar "$IMAGE"
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: { name: image, path: image.tar }
+
   publish:
-    needs: [pack, test]
+    needs: [pack, test, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     environment: npm
