@@ -1,0 +1,114 @@
+import { describe, expect, it } from "vitest";
+import { parse } from "yaml";
+
+import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
+
+import { CHART, find, manualValues, render, type Resource, runHelm } from "./chart.js";
+
+describe("invalid values", () => {
+  it("are all reported at once", async () => {
+    await expect(runHelm(["template", CHART], {})).rejects.toThrow(
+      /image\.repository.*\n- redis\.url.*\n- authority\.config\.callers.*\n.*tls\.secretName/,
+    );
+  });
+
+  it.each([
+    ["replicaCount", 3, "'replicaCount' not allowed"],
+    ["authority.replica", 3, "'replica' not allowed"],
+    ["authority.tls.mode", "mtls", "/authority/tls/mode"],
+    ["authority.config.limit", {}, "authority.config.limit is not a section"],
+    ["authority.allowFrom", [{ podSelector: { app: "x" } }], "'app' not allowed"],
+    ["authority.env", [{ name: "COATCHECK_LISTEN", value: "1" }], "not set COATCHECK_LISTEN"],
+    ["edge.env", [{ name: "COATCHECK_SERVICE_KEY", value: "k" }], "not set COATCHECK_SERVICE_KEY"],
+    ["edge.allowFrom", [], "edge.allowFrom must select your proxy"],
+    ["edge.config.tenant", "", "edge.config.tenant and edge.config.rules are required"],
+    ["authority.tls.mode", "server", "the edge needs edge.serviceKeySecret.name"],
+    ["metrics.serviceMonitor.enabled", true, "metrics.allowFrom must select your Prometheus"],
+  ])("are named: %s = %j", async (path, value, message) => {
+    await expect(render({ [path]: value })).rejects.toThrow(message);
+  });
+
+  it.each([
+    "redis://:hunter2@redis",
+    "redis://hunter2@redis",
+    "rediss://user:hunter2:@redis",
+    "redis://redis?password=hunter2",
+    "hunter2",
+  ])("do not print the password in %s", async (url) => {
+    const error = String(await render({ "redis.url": url }).catch((cause: unknown) => cause));
+
+    expect(error).toContain("- redis.url ");
+    expect(error).not.toContain("hunter2");
+  });
+});
+
+it("passes helm lint", async () => {
+  expect(await runHelm(["lint", "--strict", CHART], manualValues())).toContain("0 chart(s) failed");
+});
+
+it.each([
+  ["authority.config.policies.web.idle_timeout", "5m", []],
+  ["edge.config.rules.admin.min_aal", 2, []],
+  ["authority.config.limits.log_events", 20_000, ["StatefulSet"]],
+  ["edge.config.rules.other.tenant", "globex", ["Deployment"]],
+  ["edge.config.cache_entries_max", 1000, ["Deployment"]],
+])("replaces pods only if it must, for %s", async (path, value, expected) => {
+  const [before, after] = await Promise.all([render(), render({ [path]: value })]);
+
+  const unchanged = workloads(before).map(({ spec }) => JSON.stringify(spec.template));
+  const replaced = workloads(after).filter(
+    ({ spec }) => !unchanged.includes(JSON.stringify(spec.template)),
+  );
+
+  expect(replaced.map(({ kind }) => kind)).toEqual(expected);
+});
+
+it("gives pods time to shut down, no service links and no subPath mounts", async () => {
+  const resources = await render();
+  const { spec } = find(resources, "StatefulSet", "coatcheck").spec.template;
+  const { seconds } = spec.containers[0].lifecycle.preStop.sleep;
+
+  expect(spec.terminationGracePeriodSeconds).toBeGreaterThan(seconds + DRAIN_MS_MAX / 1000);
+  expect(workloads(resources).map((item) => item.spec.template.spec.enableServiceLinks)).toEqual([
+    false,
+    false,
+  ]);
+  expect(JSON.stringify(resources)).not.toContain("subPath");
+});
+
+it("denies all clients if authority.allowFrom is empty", async () => {
+  const resources = await render({ "authority.allowFrom": [], "edge.enabled": false });
+
+  expect(find(resources, "NetworkPolicy", "coatcheck").spec.ingress).toBeUndefined();
+});
+
+it("gives the edge its tenants, and the role issuer if it rotates tokens", async () => {
+  const resources = await render({
+    "edge.config.cookie.rotate_every": "15m",
+    "edge.config.rules.other.tenant": "globex",
+  });
+  const { data } = find(resources, "ConfigMap", "coatcheck");
+
+  expect((parse(data["config.yaml"] ?? "") as { callers: object[] }).callers).toContainEqual({
+    name: "edge",
+    roles: ["validator", "revoker", "issuer"],
+    tenants: ["acme", "globex"],
+    dns_names: ["coatcheck-edge.auth.svc.cluster.local"],
+  });
+});
+
+it("names the authority's Prometheus job as the alert rules expect", async () => {
+  const resources = await render({
+    metrics: { serviceMonitor: { enabled: true }, allowFrom: [{ podSelector: {} }] },
+  });
+
+  expect(find(resources, "ServiceMonitor", "coatcheck").spec).toMatchObject({
+    endpoints: [
+      { port: "metrics", relabelings: [{ targetLabel: "job", replacement: "coatcheck" }] },
+    ],
+  });
+});
+
+function workloads(resources: readonly Resource[]): Resource[] {
+  return resources.filter(({ kind }) => ["StatefulSet", "Deployment"].includes(kind));
+}
