@@ -1,11 +1,10 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 
+import { SERVER_VERSION } from "#server/base/version.js";
 import { createSessionClient } from "@coatcheck/client";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
-
-import { SERVER_VERSION } from "#server/base/version.js";
 
 import { type Child, ROOT, startProcess } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";

@@ -2,7 +2,7 @@ import { hash } from "node:crypto";
 import { once } from "node:events";
 import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps, type RequestOptions } from "node:https";
-import type { TLSSocket } from "node:tls";
+import { TLSSocket } from "node:tls";
 
 import {
   createSessionClient,
@@ -116,7 +116,7 @@ it("repeats a lost revocation in a restore pod, from the journal of a removed in
   await outputOf(cluster.exec(spec, ["restore", "--journal", ...journals]));
 
   await untilReady(await cluster.startAuthority(0));
-  expect(await (await connect(cluster)).validate(token)).toMatchObject({ reason: "revoked" });
+  expect(await (await connect(cluster)).validate(token)).toMatchObject({ outcome: "revoked" });
 });
 
 it.each(["server", "dangerous-plaintext"])(
@@ -220,7 +220,8 @@ async function check(
     headers: { authorization: `Bearer ${token}`, "x-forwarded-method": "GET" },
   });
   const [response] = (await once(request, "response")) as [IncomingMessage];
-  const certificate = tls && (response.socket as TLSSocket).getPeerCertificate();
+  const { socket } = response;
+  const certificate = socket instanceof TLSSocket ? socket.getPeerCertificate() : undefined;
   const { statusCode, headers } = response.resume();
   return { statusCode, headers, serialNumber: certificate?.serialNumber ?? "" };
 }

@@ -2,9 +2,8 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 
-import { expect, it } from "vitest";
-
 import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
+import { expect, it } from "vitest";
 
 import { ROOT, startProcess } from "../../fixtures/child.js";
 import { createTemporaryFolder } from "../../fixtures/compile.js";

@@ -1,7 +1,6 @@
+import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
-
-import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
 
 import { CHART, find, manualValues, render, type Resource, runHelm } from "./chart.js";
 
