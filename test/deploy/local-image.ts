@@ -71,6 +71,7 @@ export class LocalImage {
       copyFileSync(path, root + path);
     }
     mkdirSync(`${root}/usr/local`);
+    execFileSync("install", ["-d", "-m", "1777", `${root}/tmp`]);
     execFileSync("cp", ["-a", `${node}/bin`, `${node}/lib`, `${root}/usr/local`]);
     const variables = [
       "PATH=/usr/local/bin:/usr/bin:/bin",
