@@ -103,10 +103,12 @@ describe("coatcheck sessions", () => {
       json("sessions", "get", session?.sessionId ?? ""),
     ]);
 
+    // Scripts read piped tables by position, so the columns of the last release come first.
+    expect(list.stdout).toMatch(/^SESSION_ID +CREATED_AT +LAST_SEEN_AT +CLIENT_ID +DEVICE +IP_/);
+    expect(found.stdout).toMatch(/^SESSION_ID +CLIENT_ID +DEVICE +ORIGIN +CREATED_AT +LAST_SEEN/);
     for (const { stdout } of [list, found]) {
-      expect(stdout).toMatch(/^SESSION_ID +BROWSER +LAST_SEEN_AT +IP_ADDRESS +CREATED_AT\b/);
-      expect(stdout).toMatch(/Safari 17 on iOS \(mobile\) +[\d-]+ [\d:]+Z +203\.0\.113\.7/);
-      expect(stdout).toContain(`\u00b7[2J${"x".repeat(35)}… `);
+      expect(stdout).toMatch(/203\.0\.113\.7 +Safari 17 on iOS \(mobile\)/);
+      expect(stdout).toContain("\u00b7[2Jxxx");
       expect(stdout.trimEnd().split("\n")).toHaveLength(3);
     }
     expect(got).toMatchObject({

@@ -273,8 +273,12 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
   if (options.ids === true) {
     for (const sessionId of found.keys()) print.line({ session_id: sessionId }, sessionId);
   } else {
-    const details = DETAIL_COLUMNS.filter((name) => name !== "client_id" || options.client === "");
-    print.list(columnsOf(options), [...found.values()].map(viewSession), [...details, "origin"]);
+    const columns = columnsOf(options);
+    const details = [...DETAIL_COLUMNS, "origin"];
+    print.list(columns, [...found.values()].map(viewSession), {
+      columns: columns.filter((name) => !details.includes(name)),
+      details: details.filter((name) => columns.includes(name)),
+    });
   }
   if (pageToken !== "") {
     process.stderr.write(
@@ -284,12 +288,19 @@ async function find({ connection, print }: Operator, options: FindOptions): Prom
 }
 
 /** Omits the columns that a filter fixes, because they would be the same in every row. */
-function columnsOf({ tenant, subject, state }: FindOptions): readonly string[] {
+function columnsOf({ tenant, subject, client, state }: FindOptions): readonly string[] {
   return [
     "session_id",
     ...(tenant === "" ? ["tenant_id"] : []),
     ...(subject === "" ? ["subject"] : []),
+    ...(client === "" ? ["client_id"] : []),
+    "device",
+    "origin",
     ...(state === "active" ? [] : ["state"]),
+    "created_at",
+    "last_seen_at",
+    "ip_address",
+    "browser",
   ];
 }
 

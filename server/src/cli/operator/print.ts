@@ -9,13 +9,23 @@ export type Row = Readonly<Record<string, Cell>>;
 /** One value of a row. */
 type Cell = string | number | boolean | readonly string[] | undefined;
 
+/** The columns of a table that has to fit a terminal. */
+interface CompactColumns {
+  readonly columns: readonly string[];
+  /**
+   * Further columns, the most useful first. Their long values are shortened, and those that are
+   * empty or do not fit are omitted.
+   */
+  readonly details: readonly string[];
+}
+
 /** Prints the output of a command. */
 export interface Printer {
   /**
-   * Prints a list as a table or a JSON array. `details` are further columns, the most useful first.
-   * A table shortens their long values, and omits those that are empty or do not fit the terminal.
+   * Prints a list as a table or a JSON array. Scripts depend on the order of `columns`, so add new
+   * ones at the end. In a terminal, `compact` replaces them.
    */
-  list(columns: readonly string[], rows: readonly Row[], details?: readonly string[]): void;
+  list(columns: readonly string[], rows: readonly Row[], compact?: CompactColumns): void;
   /** Prints a single record as a two-column table or a JSON object. */
   one(row: Row): void;
   /** Prints one item of a stream as a line of text or a line of JSON. */
@@ -64,16 +74,17 @@ const jsonPrinter: Printer = {
 };
 
 const tablePrinter: Printer = {
-  list: (columns, rows, details = []) => {
+  list: (columns, rows, compact) => {
     if (rows.length === 0) {
       console.log("none");
       return;
     }
-    const filled = details.filter((column) => rows.some((row) => show(row[column]) !== "-"));
-    const hasWidth = details.length > 0 && process.stdout.isTTY && process.stdout.columns > 0;
-    console.log(
-      hasWidth ? fitTerminal(columns, rows, filled) : render(tableOf(columns, rows, filled)),
-    );
+    if (compact === undefined || !(process.stdout.isTTY && process.stdout.columns > 0)) {
+      console.log(render(tableOf(columns, rows, [])));
+      return;
+    }
+    const filled = compact.details.filter((name) => rows.some((row) => show(row[name]) !== "-"));
+    console.log(fitTerminal(compact.columns, rows, filled));
   },
   one: (row) => {
     console.log(blockOf(row));

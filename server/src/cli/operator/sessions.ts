@@ -33,10 +33,14 @@ interface SubjectOptions extends CauseOptions {
   readonly device?: string;
 }
 
-/**
- * The columns that describe a session in a table, the most useful first. `sessions get` and --json
- * show all fields.
- */
+// Every listed session is active, so the state is omitted. `sessions get` and --json show all
+// fields.
+const COLUMNS = [
+  ...["session_id", "created_at", "last_seen_at", "client_id", "device"],
+  ...["ip_address", "browser"],
+];
+
+/** The columns that describe a session in a terminal, the most useful first. */
 export const DETAIL_COLUMNS: readonly string[] = [
   "browser",
   "last_seen_at",
@@ -82,7 +86,7 @@ export function addSessionCommands(program: Command, run: Runner): Command {
           found.push(...page.sessions.map(viewSession));
           pageToken = page.nextPageToken;
         } while (pageToken !== "");
-        print.list(["session_id"], found, DETAIL_COLUMNS);
+        print.list(COLUMNS, found, { columns: ["session_id"], details: DETAIL_COLUMNS });
       });
     });
   sessions

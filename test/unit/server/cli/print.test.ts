@@ -11,7 +11,10 @@ function printedAt(columns: number): string {
     Object.assign(process.stdout, { isTTY, columns: before });
   });
   Object.assign(process.stdout, { isTTY: true, columns });
-  createPrinter(false).list(["id"], [ROW], ["one", "two", "three", "none", "four"]);
+  createPrinter(false).list([], [ROW], {
+    columns: ["id"],
+    details: ["one", "two", "three", "none", "four"],
+  });
   return log.mock.calls.join("\n");
 }
 
