@@ -7,8 +7,11 @@ import Bowser from "bowser";
 export function describeUserAgent(userAgent: string): string {
   if (userAgent === "") return "";
   const { browser, os, platform } = Bowser.parse(userAgent);
-  if (!browser.name || !os.name) return userAgent;
-  const version = browser.version ? ` ${Number.parseInt(browser.version, 10)}` : "";
-  const kind = platform.type ? ` (${platform.type})` : "";
-  return `${browser.name}${version.replace(" NaN", "")} on ${os.name}${kind}`;
+  const { name = "", version = "" } = browser;
+  const [system, kind] = [os.name ?? "", platform.type ?? ""];
+  if (name === "" || system === "") return userAgent;
+  const major = /^\d+/.exec(version)?.[0];
+  return [name, major, "on", system, kind === "" ? undefined : `(${kind})`]
+    .filter(Boolean)
+    .join(" ");
 }

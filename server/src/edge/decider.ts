@@ -66,7 +66,7 @@ const REST_MAX_MS = 250;
 const HINTS = new Map([
   [
     "caller-unknown",
-    "the authority does not recognize the edge; restart the edge with a service key in COATCHECK_SERVICE_KEY_FILE, or with --cert and --key",
+    "the authority does not recognize the edge; check that the key in COATCHECK_SERVICE_KEY_FILE, or the certificate in --cert, belongs to a caller",
   ],
   [
     "caller-not-allowed",

@@ -30,7 +30,7 @@ const CALLERS = [
   { name: "login", roles: "issuer, validator, revoker", purpose: "Logs users in and out" },
   { name: "orders", roles: "validator", purpose: "An example of a service that checks sessions" },
   { name: "edge", roles: "validator", purpose: "Checks sessions for a reverse proxy" },
-  { name: "operator", roles: "admin", purpose: "The command line and the console" },
+  { name: "operator", roles: "admin, privacy", purpose: "The command line and the console" },
 ] as const;
 
 const EDGE_SAMPLE = new URL("../../../edge/edge.yaml", import.meta.url);
