@@ -60,6 +60,7 @@ export interface Resource {
     readonly replicas: number;
     readonly secretName: string;
     readonly dnsNames: readonly string[];
+    readonly endpoints: readonly { readonly scheme?: string }[];
     readonly ingress?: readonly object[];
   };
 }

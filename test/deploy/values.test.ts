@@ -1,4 +1,5 @@
 import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
+import { isMetricsTls } from "#server/transport/exposure.js";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
@@ -23,6 +24,7 @@ describe("invalid values", () => {
     ["edge.config.tenant", "", "edge.config.tenant and edge.config.rules are required"],
     ["authority.tls.mode", "server", "the edge needs edge.serviceKeySecret.name"],
     ["metrics.serviceMonitor.enabled", true, "metrics.allowFrom must select your Prometheus"],
+    ["metrics.serviceMonitor.enabled", true, "Prometheus needs a client certificate"],
   ])("are named: %s = %j", async (path, value, message) => {
     await expect(render({ [path]: value })).rejects.toThrow(message);
   });
@@ -96,15 +98,31 @@ it("gives the edge its tenants, and the role issuer if it rotates tokens", async
   });
 });
 
-it("names the authority's Prometheus job as the alert rules expect", async () => {
+// Local processes cannot show this, because metrics on a loopback address are always plaintext.
+it.each([
+  [{}, "https"],
+  [{ "authority.tls.mode": "server", "edge.enabled": false }, undefined],
+])("scrapes metrics as the authority serves them, with %j", async (overrides, scheme) => {
   const resources = await render({
-    metrics: { serviceMonitor: { enabled: true }, allowFrom: [{ podSelector: {} }] },
+    "metrics.allowFrom": [{ podSelector: {} }],
+    "metrics.serviceMonitor.enabled": true,
+    "metrics.serviceMonitor.certificateSecretName": "prometheus",
+    ...overrides,
+  });
+  const { spec } = find(resources, "StatefulSet", "coatcheck").spec.template;
+  const names = new Set(spec.containers[0].env?.map(({ name }) => name));
+  const [endpoint] = find(resources, "ServiceMonitor", "coatcheck").spec.endpoints;
+
+  const isTls = isMetricsTls({
+    listen: { host: "0.0.0.0", port: 9464 },
+    hasClientCertificates: names.has("COATCHECK_TLS_CLIENT_CA"),
+    dangerousPlaintext: names.has("COATCHECK_DANGEROUS_PLAINTEXT"),
   });
 
-  expect(find(resources, "ServiceMonitor", "coatcheck").spec).toMatchObject({
-    endpoints: [
-      { port: "metrics", relabelings: [{ targetLabel: "job", replacement: "coatcheck" }] },
-    ],
+  expect([isTls, endpoint?.scheme]).toEqual([scheme === "https", scheme]);
+  // The alert rules expect this job.
+  expect(endpoint).toMatchObject({
+    relabelings: [{ targetLabel: "job", replacement: "coatcheck" }],
   });
 });
 

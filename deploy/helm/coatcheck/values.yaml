@@ -120,6 +120,9 @@ metrics:
   # Needs the Prometheus Operator.
   serviceMonitor:
     enabled: false
+    # A Secret with tls.crt, tls.key and ca.crt, for Prometheus. Required in the TLS mode mutual.
+    # The certificate does not have to name a caller.
+    certificateSecretName: ""
     # The labels by which your Prometheus selects ServiceMonitors.
     labels: {}
     interval: 15s

@@ -53,3 +53,11 @@ authority{{ if .Values.edge.enabled }} edge{{ end }}
 {{- $values := (first .).Values -}}
 {{- if or (ne (get $values (last .)).tls.mode "dangerous-plaintext") (eq $values.authority.tls.mode "mutual") }}true{{ end -}}
 {{- end -}}
+
+{{/*
+Not empty if the component serves metrics with mutual TLS. Otherwise it needs its "dangerous
+plaintext" setting, which does not turn off the TLS of its other listeners.
+*/}}
+{{- define "coatcheck.hasMetricsTls" -}}
+{{- if eq (get (first .).Values (last .)).tls.mode "mutual" }}true{{ end -}}
+{{- end -}}

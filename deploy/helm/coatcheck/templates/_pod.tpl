@@ -157,9 +157,10 @@ $files maps each path in the volume to the name and key of a Secret.
 {{- if $authority.journal.enabled }}
 - { name: COATCHECK_JOURNAL_DIR, value: /var/lib/coatcheck/journal }
 {{- end }}
-{{- if eq $authority.tls.mode "dangerous-plaintext" }}
+{{- if not (include "coatcheck.hasMetricsTls" (list . "authority")) }}
 - { name: COATCHECK_DANGEROUS_PLAINTEXT, value: "1" }
-{{- else }}
+{{- end }}
+{{- if ne $authority.tls.mode "dangerous-plaintext" }}
 - { name: COATCHECK_TLS_CERT, value: /etc/coatcheck/files/tls.crt }
 - { name: COATCHECK_TLS_KEY, value: /etc/coatcheck/files/tls.key }
 {{- end }}

@@ -32,8 +32,9 @@ spec:
             - --grpc={{ $any }}:7481
             - --health={{ $any }}:7482
             - --metrics={{ $any }}:9464
-            # With --tls-client-ca, this flag only lets Prometheus read the metrics without TLS.
+            {{- if not (include "coatcheck.hasMetricsTls" $this) }}
             - --dangerous-plaintext
+            {{- end }}
             {{- if not $isPlaintext }}
             - --tls-cert=/etc/coatcheck/files/tls.crt
             - --tls-key=/etc/coatcheck/files/tls.key

@@ -14,6 +14,17 @@ spec:
   endpoints:
     - port: metrics
       interval: {{ $monitor.interval }}
+      {{- if include "coatcheck.hasMetricsTls" $this }}
+      {{- $secret := quote $monitor.certificateSecretName }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ ternary (include "coatcheck.host" $this) (include "coatcheck.headlessHost" $) (eq $component "edge") }}
+        ca:
+          secret: {{ ternary (toJson $.Values.caSecret) (printf "{ name: %s, key: ca.crt }" $secret) (ne $.Values.caSecret.name "") }}
+        cert:
+          secret: { name: {{ $secret }}, key: tls.crt }
+        keySecret: { name: {{ $secret }}, key: tls.key }
+      {{- end }}
       relabelings:
         # The alert rules expect the job "coatcheck", and the default is the name of the Service.
         - action: replace

@@ -29,9 +29,13 @@ because a schema error would print it, with any password in it.
 {{- if and (include "coatcheck.hasCertificate" (list $ $component)) (not (get $.Values $component).tls.secretName) (not $.Values.certManager.issuerRef.name) -}}
 {{- $errors = append $errors (printf "the %s needs a certificate: set %s.tls.secretName or certManager.issuerRef.name" $component $component) -}}
 {{- end -}}
+{{- $monitor := $.Values.metrics.serviceMonitor -}}
+{{- if and $monitor.enabled (include "coatcheck.hasMetricsTls" (list $ $component)) (not $monitor.certificateSecretName) -}}
+{{- $errors = append $errors (printf "Prometheus needs a client certificate for the %s: set metrics.serviceMonitor.certificateSecretName" $component) -}}
+{{- end -}}
 {{- end -}}
 
-{{- $managed := list "COATCHECK_SERVICE_KEY" -}}
+{{- $managed := list "COATCHECK_SERVICE_KEY" "COATCHECK_DANGEROUS_PLAINTEXT" -}}
 {{- range include "coatcheck.authorityEnv" . | fromYamlArray }}{{ $managed = append $managed .name }}{{ end -}}
 {{- range concat ($authority.env | default list) ($edge.env | default list) -}}
 {{- if has .name $managed -}}
