@@ -52,7 +52,7 @@ export async function deploy(
 }
 
 /** Responds with the request's headers. Repeated headers are joined with a line break. */
-export function echo(...[{ headersDistinct }, response]: Parameters<RequestListener>): void {
+function echo(...[{ headersDistinct }, response]: Parameters<RequestListener>): void {
   const headers = Object.entries(headersDistinct).map(([name, all]) => [name, all?.join("\n")]);
   response.end(JSON.stringify(Object.fromEntries(headers)));
 }

@@ -6,7 +6,7 @@ import { type TlsCredentials, toServiceKey } from "./channel-options.js";
 import { LiveFiles, NamedFile } from "./live-files.js";
 
 /** A certificate chain and its key. */
-export type Identity = Required<Pick<TlsCredentials, "certificateChain" | "privateKey">>;
+type Identity = Required<Pick<TlsCredentials, "certificateChain" | "privateKey">>;
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 

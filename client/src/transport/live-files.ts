@@ -112,6 +112,7 @@ export class LiveFiles<Value> {
     });
   }
 
+  /** @public `Routes` calls it through a union of types. */
   close(): void {
     this.#timer?.cancel();
   }
