@@ -232,7 +232,10 @@ paths:
       description: Checks that the edge can validate sessions. The --health listener serves it too.
       responses:
         "200": { description: The edge is ready for traffic. }
-        "503": { description: "The edge cannot validate sessions or is shutting down. The body names the cause in plain text." }
+        "503":
+          {
+            description: "The edge cannot validate sessions or is shutting down. The body names the cause in plain text.",
+          }
 components:
   securitySchemes:
     cookie: { type: apiKey, in: cookie, name: __Host-session }
