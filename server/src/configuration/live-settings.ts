@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from "node:util";
+
 import type { Log } from "../base/log.js";
 import { LiveFile } from "./live-file.js";
 import type { PolicyOverrides } from "./policies.js";
@@ -41,6 +43,9 @@ export function openSettings(source: SettingsSource): LiveSettings {
         const file = parseConfigurationFile(text);
         const settings = buildSettings(file, before);
         logWarnings([...noticesOf(file), ...warningsOf(file, text)], source);
+        if (before !== undefined && !isDeepStrictEqual(before.limits, settings.limits)) {
+          log.warn({ path }, "the limits have changed; restart the authority to apply them");
+        }
         return settings;
       },
       log,

@@ -39,6 +39,19 @@ function doubtsOf(text: string): unknown[] {
   return warnings.map((warning) => (warning as { doubt: string }).doubt);
 }
 
+it("warns if a reload changes the limits, which need a restart", () => {
+  const path = join(folder, "coatcheck.yaml");
+  writeFileSync(path, "limits: { log_retention: 30d }");
+  const settings = openSettings({ path, policies: {}, log });
+  settings.reload();
+  expect(warnings).toEqual([]);
+
+  writeFileSync(path, "limits: { log_retention: 7d }");
+  settings.reload();
+
+  expect(warnings).toEqual([{ path }]);
+});
+
 describe("the settings of a file", () => {
   it.each([
     ["", "the file is empty"],
