@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { subjectPartition } from "#server/session/partition.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { AGEING_MARGIN_MS } from "#server/store/reaping.js";
 import { Device, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { expect, inject, it, onTestFinished } from "vitest";
@@ -41,7 +42,7 @@ async function start() {
     policies: {
       default: { history_versions: 2, max_private_attribute_bytes: 100, binding },
     },
-    limits: { audit_retention: "3s", log_retention: "3s", store_wait_max: "10s" },
+    limits: { audit_retention: "10m", log_retention: "10m", store_wait_max: "10s" },
   });
   const archive = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
   const { child, address } = await startReplica({
@@ -61,6 +62,11 @@ async function start() {
     configuration.remove();
   });
   await eventually(async () => (await redis.keys("*:e")).length === 16);
+  // Passport's regenerate() revokes the visitor's session, and nothing links the login to it.
+  const visitor = Device.create({ userAgent: "canary-visitor" });
+  const { token } = await api.create({ subject: "", device: visitor });
+  await api.revoke({ target: { $case: "token", value: token } });
+  await eventually(async () => (await redis.keys("*:e:r")).length === 0);
   rmSync(archive, { recursive: true });
   await redis.config("SET", "rdbcompression", "no");
   /** Returns the personal data in a snapshot, which also has the entries that a stream hides. */
@@ -94,6 +100,11 @@ async function fill(api: SessionApi, redis: Redis): Promise<string[]> {
   return [deleted, revoked, anonymous, bound].map(({ token }) => token);
 }
 
+/** Moves the time of every partition forward, from where it keeps running. */
+async function advanceTo(redis: Redis, atMs: number): Promise<void> {
+  for (const head of await redis.keys("*:head")) await redis.hset(head, "now", atMs);
+}
+
 it("leaves nothing of a subject in a dump of a busy Redis at the time that erasure printed", async () => {
   const { api, address, redis, dumped } = await start();
   const tokens = await fill(api, redis);
@@ -107,14 +118,14 @@ it("leaves nothing of a subject in a dump of a busy Redis at the time that erasu
   const args = ["--target", address, "--json", "subjects", "erase", "acme", subject, "--yes"];
   const { complete_at } = JSON.parse((await runOperator(args)).stdout) as { complete_at: string };
 
-  const inTrails = ["canary-name", "canary-note"];
-  expect((await dumped()).filter((text) => !inTrails.includes(text))).toEqual([]);
+  const ageing = ["canary-name", "canary-note", "canary-visitor"];
+  expect((await dumped()).filter((text) => !ageing.includes(text))).toEqual([]);
   // If the log were only trimmed, these events would keep the bytes of their stream node in Redis.
-  const neighbour = subjectOf(subjectPartition("acme", subject));
-  for (let leftMs = Infinity; leftMs > 0; leftMs = Date.parse(complete_at) - Date.now()) {
-    await api.revokeSubject({ subject: neighbour });
-    await sleep(Math.min(leftMs, 1_500));
-  }
+  await advanceTo(redis, Date.parse(complete_at) - 300_000);
+  await api.revokeSubject({ subject: subjectOf(subjectPartition("acme", subject)) });
+  expect(await dumped()).toContain("canary-name");
+  await advanceTo(redis, Date.parse(complete_at) - AGEING_MARGIN_MS);
+  await sleep(AGEING_MARGIN_MS);
   expect(await dumped()).toEqual([]);
   expect(await redis.keys("*}:o:*")).toEqual([]);
   for (const token of tokens) {

@@ -25,6 +25,7 @@ const device = Device.create({ ipAddress: "192.0.2.77", userAgent: "Canary/1.0" 
 const policies = {
   default: { max_private_attribute_bytes: 100, history_versions: 2, recovery_window: "1h" },
   many: { max_sessions_per_subject: 0 },
+  audited: { retention: "5d" },
 };
 
 /** Starts an authority. Its subject is unique, because the store may be shared. */
@@ -141,7 +142,7 @@ describe("EraseSubject", () => {
     expect((await api.get(namesake.sessionId)).session?.ended).toBeUndefined();
   });
 
-  it("makes caches drop the sessions, and reports when the longer retention ends", async () => {
+  it("makes caches drop the sessions, and reports when the longest retention ends", async () => {
     const { authority, api, subject, create } = await start();
     const { token } = await create();
     const options = { credentials: "plaintext", tenantId: "acme", clientName: "shop" } as const;
@@ -155,7 +156,7 @@ describe("EraseSubject", () => {
 
     await eventually(async () => (await client.validate(token)).kind === "invalid");
     const waitMs = (completeAt ? floorMillis(completeAt) : 0) - beforeMs - AGEING_MARGIN_MS;
-    expect(Math.round(waitMs / DAY_MS)).toBe(3);
+    expect(Math.round(waitMs / DAY_MS)).toBe(5);
   });
 
   it("does not let a retried login, an import or an exchange bring a session back", async () => {
@@ -248,6 +249,8 @@ describe("coatcheck subjects", () => {
     const erased = await run(["erase", "acme", subject], "erase\n");
     expect(erased.stdout).toMatch(/sessions_erased +1\n[^]*name the subject until \d{4}-/);
     expect(await outcomes(session)).toEqual([ValidationOutcome.NOT_FOUND]);
+    expect(erased.stderr).not.toContain("No stored session");
+    expect((await run(["erase", "acme", subject, "--yes"])).stderr).toContain("No stored session");
   });
 
   it("reports attributes that it cannot decrypt, and erases them without the key", async () => {

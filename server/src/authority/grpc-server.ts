@@ -47,7 +47,7 @@ export function createGrpcServer(parts: AuthorityParts, options: AuthorityOption
 
 /** Registers SessionService, RevocationService and AdminService. */
 function addContract(server: Server, parts: AuthorityParts): void {
-  const { calls, store, counters, waits, limits } = parts;
+  const { calls, store, counters, waits } = parts;
   const revocations = revocationEnvironment(parts);
   const sessions = sessionEnvironment(parts);
   server.addService(readable(sessionServiceDefinition), {
@@ -75,12 +75,17 @@ function addContract(server: Server, parts: AuthorityParts): void {
         waits,
         keyring: () => parts.settings.current.keyring,
         rates: parts.guards.rates,
-        retentionMs: Math.max(limits.auditRetentionMs, limits.logRetentionMs),
+        retentionMs: () => longestRetentionMs(parts),
         stats: () => readStatsNow(parts),
       },
       calls,
     ),
   );
+}
+
+function longestRetentionMs({ limits, settings }: AuthorityParts): number {
+  const ofRecords = [...settings.current.policies.values()].map(({ retentionMs }) => retentionMs);
+  return Math.max(limits.auditRetentionMs, limits.logRetentionMs, ...ofRecords);
 }
 
 function sessionEnvironment(parts: AuthorityParts): SessionEnvironment {

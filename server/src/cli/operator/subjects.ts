@@ -147,7 +147,12 @@ async function eraseSubject(
       "The erasure is incomplete, because the subject logged in again while it ran. Disable the account, and run the command again.",
     );
   }
+  if (reply.sessionsErased === 0n) {
+    process.stderr.write(
+      "No stored session was found. If you expected some, check the tenant and the subject, which must match exactly.\n",
+    );
+  }
   print.note(
-    `The audit trail and the revocation log name the subject until ${completeAt}. Exported files, backups and Redis's append-only file are not changed.`,
+    `The audit trail and the revocation log may name the subject until ${completeAt}. Exported files, backups and Redis's append-only file are not changed.`,
   );
 }

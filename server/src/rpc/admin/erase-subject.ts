@@ -35,8 +35,11 @@ export interface ErasingEnvironment extends RevokingEnvironment {
   readonly rates: Pick<RateLimits, "admitEmptyRevocation">;
   /** Reads the store's time. */
   readonly nowMs: () => number;
-  /** The longer of the audit trail's and the revocation log's retention. */
-  readonly retentionMs: number;
+  /**
+   * Returns the longest retention of the audit trail, the revocation log and ended sessions. Those
+   * count because an application can revoke a visitor's session at login, and leave no link to it.
+   */
+  readonly retentionMs: () => number;
 }
 
 /** An erasure whose revocation is stored. */
@@ -62,7 +65,7 @@ export async function eraseSubject(
   // The archive comes last, because the sweep after a cutoff adds the sessions that still exist.
   const archivedWith = Buffer.from(Session.encode(Session.create({ tenantId, subject })).finish());
   await afterFirstEffect(eraseMatches(erasure, { tenantId, subject, archivedWith }));
-  const completeAtMs = environment.nowMs() + environment.retentionMs + AGEING_MARGIN_MS;
+  const completeAtMs = environment.nowMs() + environment.retentionMs() + AGEING_MARGIN_MS;
   const committed = { revisions: [revision], leaseMaxMs };
   return {
     sessionsErased: BigInt(tally.erased),

@@ -755,9 +755,9 @@ export interface EraseSubjectResponse {
     | bigint
     | undefined;
   /**
-   * When the last audit entry and revocation event that name the subject will have left the store,
-   * by the store's clock. It holds if nothing names the subject again and the limits
-   * `audit_retention` and `log_retention` are not raised.
+   * When the subject's remaining data will have aged out, by the store's clock: audit entries,
+   * revocation events, and anonymous sessions that were revoked before a login. It holds if nothing
+   * names the subject again and no retention is raised.
    */
   completeAt?:
     | Timestamp
