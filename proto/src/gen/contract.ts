@@ -1958,8 +1958,8 @@ export const FindSessionsRequest = coatcheck_v1_admin_service.FindSessionsReques
 /** A page of search results. */
 export interface FindSessionsResponse {
   /**
-   * The matches, unordered. If a session matches the filters from the first page to the last, it is
-   * returned at least once, and possibly twice.
+   * The matches, unordered. If a session matches the filters from the first page to the last, and
+   * does not end in between, it is returned at least once, and possibly twice.
    */
   sessions: Session[];
   /**

@@ -79,12 +79,12 @@ export interface SessionStore {
   list(query: ListQuery): Promise<ListPage>;
   /**
    * Runs one step of a search through all sessions of a partition. A session that matches
-   * throughout the search is always found. After a failover or restore, it may be returned more
-   * than once.
+   * throughout the search is always found, unless it ends meanwhile. After a failover or restore,
+   * it may be returned more than once.
    */
   find(query: FindQuery): Promise<FindStep>;
   /**
-   * Runs one step of a scan for a subject's live and ended sessions. Like `find`, it misses no
+   * Runs one step of a scan for a subject's live and ended sessions. It misses no
    * session that exists throughout the scan, and may return one twice.
    */
   scanSubject(query: SubjectScanQuery): Promise<SubjectScanStep>;

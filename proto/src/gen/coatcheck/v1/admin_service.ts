@@ -464,8 +464,8 @@ export interface FindSessionsRequest {
 /** A page of search results. */
 export interface FindSessionsResponse {
   /**
-   * The matches, unordered. If a session matches the filters from the first page to the last, it is
-   * returned at least once, and possibly twice.
+   * The matches, unordered. If a session matches the filters from the first page to the last, and
+   * does not end in between, it is returned at least once, and possibly twice.
    */
   sessions?:
     | Session[]
