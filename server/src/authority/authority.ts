@@ -35,6 +35,8 @@ export interface AuthorityOptions {
   readonly tls?: TlsFiles | undefined;
   /** The path of the YAML configuration file. Its policies replace the `policies` option. */
   readonly configurationPath?: string | undefined;
+  /** A configuration in the file's format, used if there is no `configurationPath`. */
+  readonly configurationText?: string | undefined;
   /** Allows listening on a non-loopback address without TLS. @default false */
   readonly dangerousPlaintext?: boolean;
   /** The clock for the store and for watch streams. Call deadlines always use the system clock. */

@@ -96,6 +96,7 @@ export function buildParts(options: AuthorityOptions): AuthorityParts {
   const grants = new StreamGrants();
   const settings = openSettings({
     path: options.configurationPath,
+    text: options.configurationText,
     policies: options.policies ?? {},
     onChange: () => {
       grants.recheck();

@@ -26,7 +26,9 @@ export interface LiveSettings {
 interface SettingsSource {
   /** The path of the configuration file, if there is one. */
   readonly path: string | undefined;
-  /** The policies to use if there is no configuration file. */
+  /** The configuration to use if there is no file. */
+  readonly text?: string | undefined;
+  /** The policies to use if there is neither a file nor a text. */
   readonly policies: PolicyOverrides;
   /** Called synchronously after the settings have been replaced. */
   readonly onChange?: () => void;
@@ -53,7 +55,10 @@ export function openSettings(source: SettingsSource): LiveSettings {
     });
   }
   return {
-    current: defaultSettings(policies),
+    current:
+      source.text === undefined
+        ? defaultSettings(policies)
+        : buildSettings(parseConfigurationFile(source.text), undefined),
     start: ignore,
     stop: ignore,
     reload: ignore,
