@@ -50,6 +50,8 @@ export interface ConnectionOptions {
   readonly cert?: string;
   readonly key?: string;
   readonly plaintext?: boolean;
+  /** True if the service key is not from the environment, whose key file is then never read. */
+  readonly hasOwnKey?: boolean;
 }
 
 /** The PEM data for TLS. */
@@ -99,7 +101,7 @@ const CHANNEL = {
  */
 export function connect(options: ConnectionOptions, serviceKey = readServiceKey()): Connection {
   const tls = followTls(options);
-  const { metadata, ...key } = followServiceKey(serviceKey);
+  const { metadata, ...key } = followServiceKey(options, serviceKey);
   const channel = {
     ...CHANNEL,
     interceptors: [explainExpiredCertificate(tls.certificate, systemClock)],
@@ -134,7 +136,7 @@ interface SdkOptions {
 export function sdkOptions(options: ConnectionOptions, serviceKey = readServiceKey()): SdkOptions {
   const { target, ca, cert, key } = options;
   const isPlaintext = readSecurity(options) === "plaintext";
-  const serviceKeyFile = fileOfKey(serviceKey);
+  const serviceKeyFile = fileOfKey(options, serviceKey);
   const files = {
     ...(ca !== undefined && { rootCertificatesFile: ca }),
     ...(cert !== undefined && { certificateChainFile: cert }),
@@ -346,15 +348,18 @@ function renewableKeyFile(): string | undefined {
 }
 
 /** Returns the file from which a key was read, or undefined if the key has another source. */
-function fileOfKey(key: string | undefined): string | undefined {
-  const path = renewableKeyFile();
+function fileOfKey(options: ConnectionOptions, key: string | undefined): string | undefined {
+  const path = options.hasOwnKey === true ? undefined : renewableKeyFile();
   return path !== undefined && readServiceKey() === key ? path : undefined;
 }
 
-function followServiceKey(first: string | undefined): FileWatch & { readonly metadata: Metadata } {
+function followServiceKey(
+  options: ConnectionOptions,
+  first: string | undefined,
+): FileWatch & { readonly metadata: Metadata } {
   const metadata = new Metadata();
   if (first !== undefined) metadata.set("authorization", `Bearer ${first}`);
-  const watch = onRenewal([fileOfKey(first)], () => {
+  const watch = onRenewal([fileOfKey(options, first)], () => {
     const key = renewableKeyFile() === undefined ? undefined : readServiceKey();
     if (key === undefined || !/^\S{43,128}$/.test(key)) {
       throw new CommandError(
