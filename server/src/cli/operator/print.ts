@@ -113,9 +113,13 @@ function fitTerminal(
     const hint = hidden === "" ? "" : `\nWiden the terminal or pass --json to see ${hidden}.`;
     return render(table) + hint;
   }
-  const names = [...columns, ...details];
   return rows
-    .map((row) => blockOf(Object.fromEntries(names.map((name) => [name, row[name]]))))
+    .map((row) =>
+      blockOf({
+        ...Object.fromEntries(columns.map((name) => [name, row[name]])),
+        ...Object.fromEntries(details.map((name) => [name, shorten(row[name])])),
+      }),
+    )
     .join("\n\n");
 }
 
@@ -137,7 +141,7 @@ function tableOf(
   for (const row of rows) {
     table.push([
       ...columns.map((column) => show(row[column])),
-      ...details.map((column) => show(row[column]).replace(LONG_DETAIL, "$1…")),
+      ...details.map((column) => shorten(row[column])),
     ]);
   }
   return table;
@@ -145,6 +149,10 @@ function tableOf(
 
 // Forty characters hold any IPv6 address.
 const LONG_DETAIL = /^(.{39}).{2,}$/u;
+
+function shorten(value: Cell): string {
+  return show(value).replace(LONG_DETAIL, "$1…");
+}
 
 function show(value: Cell, separator = ", "): string {
   if (value === undefined || value.toString() === "") return "-";

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 
 const ROW = { id: "1", one: "a".repeat(10), two: "b", three: "c", none: "", four: "d".repeat(30) };
 
-function printedAt(columns: number): string {
+function printedAt(columns: number, row = ROW): string {
   const { isTTY, columns: before } = process.stdout;
   const log = vi.spyOn(console, "log").mockReturnValue();
   onTestFinished(() => {
@@ -11,7 +11,7 @@ function printedAt(columns: number): string {
     Object.assign(process.stdout, { isTTY, columns: before });
   });
   Object.assign(process.stdout, { isTTY: true, columns });
-  createPrinter(false).list([], [ROW], {
+  createPrinter(false).list([], [row], {
     columns: ["id"],
     details: ["one", "two", "three", "none", "four"],
   });
@@ -24,4 +24,11 @@ it.each([
   [20, /^id +1\none +a+\ntwo +b\nthree +c\nfour +d+$/],
 ])("lays out a list for a terminal of %i columns", (columns, layout) => {
   expect(printedAt(columns)).toMatch(layout);
+});
+
+it.each([80, 200])("shortens a long detail in a terminal of %i columns", (columns) => {
+  const printed = printedAt(columns, { ...ROW, one: "a".repeat(500), two: "b".repeat(500) });
+
+  expect(printed).toMatch(/ a{39}….* b{39}…/s);
+  expect(printed.startsWith("id")).toBe(columns === 80);
 });
