@@ -64,7 +64,10 @@ function configuration(rights: Rights): object {
       { name: "support", ...rights, key: KEYS.support, uris: [SUPPORT_URI] },
       { name: "shop", roles: ["issuer", "validator", "revoker"], tenants: "*", key: KEYS.shop },
     ]),
-    policies: { default: { max_sessions_per_subject: 0, max_private_attribute_bytes: 1024 } },
+    policies: {
+      default: { max_sessions_per_subject: 0, max_private_attribute_bytes: 1024 },
+      single: { max_sessions_per_subject: 1 },
+    },
   };
 }
 

@@ -3,13 +3,16 @@ import { type IncomingMessage, type OutgoingHttpHeaders, request } from "node:ht
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 
+import { connect as connectTo, sdkOptions } from "#server/cli/operator/connection.js";
+import { RevocationFeed } from "#server/console/feed.js";
+import { systemClock } from "#server/base/clock.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { startChild } from "../../fixtures/child.js";
 import { startCutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { runOperator } from "../support/operator.js";
-import { type RunningConsole, startConsole, startDeployment } from "./deployment.js";
+import { KEYS, type RunningConsole, startConsole, startDeployment } from "./deployment.js";
 
 interface Sent {
   readonly method?: string;
@@ -135,6 +138,32 @@ describe("the console's server", () => {
     expect([ids.length, new Set(ids).size]).toEqual([410, 410]);
   });
 
+  it("drops a revocation from its memory within an hour", async () => {
+    const deployment = await startDeployment();
+    const options = { target: deployment.authority.address, hasOwnKey: true };
+    const instance = connectTo(options, KEYS.support);
+    let aheadMs = 0;
+    const feed = new RevocationFeed([{ instance, watch: sdkOptions(options, KEYS.support) }], {
+      ...systemClock,
+      wallMs: () => Date.now() + aheadMs,
+      setTimer: (_delayMs, run) => systemClock.setTimer(10, run),
+    });
+    onTestFinished(async () => {
+      await feed.close();
+      instance.close();
+    });
+    await eventually(async () => (await feed.read()).failure === undefined);
+    const shop = deployment.service("shop");
+    aheadMs = 58 * 60_000;
+    await shop.revoke({ token: (await shop.create({ subject: "ada" })).token });
+    await eventually(async () => (await feed.read()).rows.length === 1);
+
+    aheadMs = 60 * 60_000;
+
+    await eventually(async () => (await feed.read()).rows.length === 0);
+    expect((await feed.read()).discarded).toBe(1);
+  });
+
   it("refuses a port that is taken, and an address in place of a port", async () => {
     const { authority } = await startDeployment();
     const command = ["console", "--target", authority.address, "--port"];
@@ -162,7 +191,8 @@ describe("coatcheck console --demo", () => {
         COATCHECK_TARGET: real.address,
         COATCHECK_REDIS_URL: `redis://${real.address}`,
         COATCHECK_CA: "missing.pem",
-        COATCHECK_SERVICE_KEY_FILE: "missing.key",
+        COATCHECK_SERVICE_KEY_FILE: "package.json",
+        TMPDIR: "package.json/unwritable",
         grpc_proxy: `http://${real.address}`,
       },
     });

@@ -1,9 +1,11 @@
+import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { TestCa } from "../../fixtures/certificates.js";
 import { type CutProxy, startCutProxy } from "../../fixtures/cut-proxy.js";
 import { eventually } from "../../fixtures/eventually.js";
+import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { SessionApi } from "../../fixtures/session-api.js";
 import { type Intercept, wrappedStore } from "../../fixtures/wrapped-store.js";
 import { KEYS, startConsole, startDeployment, SUPPORT_URI } from "../console/deployment.js";
@@ -40,6 +42,19 @@ async function proxyTo({ port }: { port: number }): Promise<CutProxy> {
   const proxy = await startCutProxy({ targetPort: port });
   onTestFinished(() => proxy.close());
   return proxy;
+}
+
+async function startOnRedis(): Promise<
+  Awaited<ReturnType<typeof startDeployment>> & { redis: RedisServer }
+> {
+  const redis = await startRedisServer();
+  onTestFinished(() => redis.stop());
+  const deployment = await startDeployment({
+    createStore: (options) =>
+      createRedisStore({ ...options, url: redis.url, dangerousRedis: true }),
+  });
+  await eventually(() => deployment.authority.isReady);
+  return { ...deployment, redis };
 }
 
 describe("the console", () => {
@@ -151,6 +166,7 @@ describe("the console", () => {
     await tab.go("Incident mode");
     await tab.click("End incident mode");
     await tab.click("End now");
+    await tab.sees("Incident mode ended");
     await tab.page.getByText("Incident mode is on").waitFor({ state: "detached" });
     expect((await shop.create({ subject: "ada" })).session.state).toBe("active");
   });
@@ -277,6 +293,7 @@ describe("the console", () => {
     ] as const) {
       await tab.go(view);
       await tab.sees(text);
+      expect(await tab.page.getByText(/This method needs|must name a tenant/).count()).toBe(0);
     }
     await tab.page.getByText("cannot see whether incident mode is on").waitFor();
 
@@ -289,7 +306,9 @@ describe("the console", () => {
     // Their stores differ, so the second cannot continue the first one's log.
     const [spare, first] = [await startDeployment(), await startDeployment()];
     const network = await proxyTo(first.authority);
-    const tab = await openConsole(spare.authority, network);
+    const tab = await openConsole({
+      address: `ipv4:${spare.authority.address},${network.address}`,
+    });
     const shop = first.service("shop");
     await shop.ready();
     const api = new SessionApi(spare.authority.address, { serviceKey: KEYS.shop });
@@ -303,6 +322,7 @@ describe("the console", () => {
     await ofFirst.getByText("shop", { exact: true }).first().waitFor();
     await api.sync({ clientName: "laggard", instanceId: "1", position: heads, deploymentId });
     await ofSpare.getByText("1 event behind").waitFor();
+    await ofSpare.getByText("Its stream is on another instance, or closed").waitFor();
     network.cut();
 
     await ofFirst.getByText("Disconnected").waitFor();
@@ -333,11 +353,153 @@ describe("the console", () => {
     await other.sees("This browser needs a launch link");
     expect(await other.defects()).toEqual([]);
 
+    const second = await tab.page.context().newPage();
+    await second.goto(origin);
+    await second.getByText("Search for a user").waitFor();
     expect(await running.child.kill("SIGTERM")).toEqual({ code: 0, signal: null });
     await tab.page.getByRole("banner").getByText("Disconnected").waitFor();
     const { secret } = await startConsole([...args, "--port", String(running.port)]);
     await tab.sees("This browser needs a launch link");
+    await second.getByText("This browser needs a launch link").waitFor();
+    // With its timers stopped, the second tab cannot find the new key by polling.
+    await second.evaluate("for (let id = setTimeout(() => {}); id > 0; id -= 1) clearTimeout(id)");
     await tab.page.goto(`${origin}/#secret=${secret}`);
     await tab.sees("Search for a user");
+    await second.getByText("Search for a user").waitFor();
+  });
+});
+
+describe("what the console reports", () => {
+  it("shows in every view that the authority has lost Redis, and recovers", async () => {
+    const deployment = await startOnRedis();
+    const shop = deployment.service("shop");
+    const tab = await openConsole(deployment.authority);
+    const status = tab.page.getByRole("banner").getByRole("status");
+    await tab.go("Revocations");
+    await tab.sees(/^Live$/);
+    const { token, session } = await shop.create({ subject: "ada" });
+    await shop.revoke({ token });
+    await tab.sees(session.sessionId);
+
+    await deployment.redis.kill();
+
+    await status.getByText("Authority unavailable").waitFor();
+    await tab.sees("The data below may be outdated");
+    expect(await tab.page.getByText(/^(Live|Connected)$/).count()).toBe(0);
+    for (const view of VIEWS) {
+      await tab.go(view);
+      if (view === "Users") await tab.search("ada");
+      await tab.sees("Authority unavailable");
+      expect(await tab.page.getByText(/^(Live|Connected|Disconnected)$/).count(), view).toBe(0);
+    }
+    await deployment.redis.start();
+    await status.getByText("Connected", { exact: true }).waitFor();
+    await tab.go("Revocations");
+    await tab.sees(/^Live$/);
+  });
+
+  it("reports the end of incident mode, and withdraws a report that another tab outdates", async () => {
+    const { authority } = await startDeployment();
+    const [tab, other] = await Promise.all([openConsole(authority), openConsole(authority)]);
+    async function turnOn(): Promise<void> {
+      await tab.page.getByLabel("Block new logins").check();
+      await tab.click("Set incident mode");
+      await tab.click("Turn on");
+      await tab.sees("Incident mode is on");
+      await tab.sees("Incident mode set");
+    }
+    await tab.go("Incident mode");
+    await turnOn();
+    await tab.click("End incident mode");
+    await tab.sees("End incident mode?");
+    expect(await tab.page.getByText("Incident mode set").count()).toBe(0);
+    await tab.click("End now");
+    await tab.sees(/^Off$/);
+    await tab.sees("Incident mode ended");
+    await turnOn();
+
+    await other.go("Incident mode");
+    await other.click("End incident mode");
+    await other.click("End now");
+
+    await other.sees(/^Off$/);
+    await other.sees("Incident mode ended");
+    await tab.sees(/^Off$/);
+    expect(await tab.page.getByText("Incident mode set").count()).toBe(0);
+  });
+
+  it("shortens long text in titles and dialogs, and explains an empty list", async () => {
+    const deployment = await startDeployment();
+    const subject = "W".repeat(200);
+    const device = { userAgent: "W".repeat(500), name: "W".repeat(128) };
+    await deployment.service("shop").create({ subject, device });
+    const tab = await openConsole(deployment.authority);
+    await tab.search("bob ");
+    await tab.page.getByRole("heading", { name: "bob␣" }).waitFor();
+    await tab.sees("begins or ends with a space");
+    await tab.search("bob");
+    await tab.sees("including their case");
+
+    await tab.search(subject);
+    await tab.sees("1 active session");
+    expect(await tab.page.getByRole("main").innerText()).not.toMatch(/W{61}/);
+    await tab.page.getByText("Details").click();
+    const details = await tab.page.getByRole("definition").allInnerTexts();
+    expect(details).toEqual(expect.arrayContaining([subject, device.userAgent, device.name]));
+    await tab.click("Revoke");
+    expect(await tab.page.getByRole("dialog").innerText()).not.toMatch(/W{61}/);
+    for (const viewport of [
+      { width: 390, height: 600 },
+      { width: 1280, height: 800 },
+    ]) {
+      await tab.page.setViewportSize(viewport);
+      const box = await tab.page.getByRole("button", { name: "Revoke session" }).boundingBox();
+      expect(box && box.y + box.height).toBeLessThan(viewport.height);
+    }
+    await tab.click("Cancel");
+    await tab.click("Revoke all");
+    await tab.click("Revoke all sessions");
+    await tab.sees("All sessions of this user have ended");
+  });
+
+  it.each([
+    ["memory", startDeployment],
+    ["Redis", startOnRedis],
+  ])(
+    "shows an eviction as a revocation, apart from its login, on the %s store",
+    async (_store, start) => {
+      const deployment = await start();
+      const shop = deployment.service("shop");
+      await shop.create({ subject: "ada", policy: "single" });
+      const visitor = await shop.create({ policy: "single" });
+      await shop.rotate(visitor.token, { trigger: "login", bindSubject: "ada", policy: "single" });
+      const tab = await openConsole(deployment.authority);
+
+      await tab.go("Audit trail");
+      await tab.sees("via RotateSession");
+
+      const rows = tab.page.getByRole("row").filter({ hasText: "via RotateSession" });
+      expect(await rows.filter({ hasText: "Login or token rotation" }).count()).toBe(1);
+      expect(
+        await rows.filter({ hasText: /Session revoked.*evicted by the session limit/ }).count(),
+      ).toBe(1);
+    },
+  );
+
+  it("drops a paused revocation from the page within an hour", async () => {
+    const deployment = await startDeployment();
+    const tab = await openConsole(deployment.authority);
+    await tab.go("Revocations");
+    await tab.sees(/^Live$/);
+    const shop = deployment.service("shop");
+    const { token, session } = await shop.create({ subject: "ada" });
+    await shop.revoke({ token });
+    await tab.sees(session.sessionId);
+    await tab.click("Pause");
+
+    await tab.page.clock.setSystemTime(Date.now() + 3_600_000);
+
+    await tab.sees("No recent revocations");
+    expect(await tab.page.content()).not.toContain(session.sessionId);
   });
 });

@@ -4,9 +4,9 @@ import type { AddressInfo } from "node:net";
 import { Access } from "./access.js";
 import { loadAssets } from "./assets.js";
 import { SessionCounts } from "./counts.js";
-import { RevocationFeed, type WatchTarget } from "./feed.js";
+import { RevocationFeed, type Source } from "./feed.js";
 import { createBoundedServer, serve } from "./http-server.js";
-import { type Instance, Instances } from "./instances.js";
+import { Instances } from "./instances.js";
 import { operate } from "./operations.js";
 
 const HOST = "127.0.0.1";
@@ -16,7 +16,7 @@ export interface ConsoleOptions {
   /** The port on loopback, or 0 for a free one. */
   readonly port: number;
   /** The instances of one deployment. The caller closes their gRPC clients. */
-  readonly authorities: readonly { readonly instance: Instance; readonly watch: WatchTarget }[];
+  readonly authorities: readonly Source[];
   /** The tenant that forms start with, or an empty string. */
   readonly tenant: string;
   readonly sampleUsers: readonly string[];
@@ -35,7 +35,7 @@ export async function startConsole(options: ConsoleOptions): Promise<{ close(): 
   const sources = {
     info: { targets: instances.targets, tenant, sampleUsers: [...options.sampleUsers] },
     instances,
-    feed: new RevocationFeed(authorities.map(({ watch }) => watch)),
+    feed: new RevocationFeed(authorities),
     counts: new SessionCounts(instances, tenant),
   };
   // The secret is in the fragment, which a browser sends neither in a request nor as a referrer.

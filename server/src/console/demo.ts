@@ -1,7 +1,4 @@
 import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
@@ -29,22 +26,16 @@ interface Demo {
   close(): Promise<void>;
 }
 
-/** Starts the demo on the memory store. It reads no setting from the environment. */
+/** Starts the demo on the memory store. It writes no file, and reads no setting from the environment. */
 export async function startDemo(): Promise<Demo> {
   const secret = randomBase62(43);
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-demo-"));
-  const configurationPath = join(folder, "coatcheck.yaml");
-  writeFileSync(configurationPath, configuration(secret));
   // The authority starts in the past, so that the daily statistics and the audit trail have history.
   let behindMs = SampleTraffic.HISTORY_MS;
   const authority = await createAuthority({
-    configurationPath,
+    configurationText: configuration(secret),
     clock: { ...systemClock, wallMs: () => systemClock.wallMs() - behindMs },
     // The authority shares its event loop with its clients, so a late loop is not overload.
     limits: { eventLoopDelayMaxMs: 0, storeWaitMaxMs: 10_000 },
-  }).finally(() => {
-    // The authority keeps its settings if the file disappears, and a killed demo leaves nothing.
-    rmSync(folder, { recursive: true });
   });
   function service(name: keyof typeof ROLES, number: number): SessionClient {
     return createSessionClient({

@@ -45,8 +45,10 @@ export function toConsoleError(error: ServiceError, target: string): ConsoleErro
   }
   const kind = KINDS[error.code] ?? "failed";
   const reason = reasonOf(error);
+  if (reason === "CALLER_NOT_ALLOWED") return new ConsoleError("denied", "");
   if (reason !== undefined) {
-    return new ConsoleError(kind, error.details, UNCERTAIN_REASONS.has(reason));
+    const known = kind === "disconnected" ? "unavailable" : kind;
+    return new ConsoleError(known, error.details, UNCERTAIN_REASONS.has(reason));
   }
   const what = kind === "disconnected" ? "did not respond" : `failed with ${status[error.code]}`;
   return new ConsoleError(kind, `${target} ${what}`, kind !== "denied");

@@ -10,28 +10,42 @@ import {
 } from "@coatcheck/client";
 import { describeConnectionFailure } from "@coatcheck/proto";
 
-import { systemClock } from "../base/clock.js";
+import { type Clock, systemClock } from "../base/clock.js";
 import { ConsoleError } from "./failure.js";
+import { type Instance, requireReady } from "./instances.js";
 import type { Failure, Feed, FeedRow } from "./page/api.js";
 
 const ROWS_MAX = 200;
+/** Rows name users, who may be erased. The spare minute lets late timers stay within an hour. */
+const KEEP_MS = 59 * 60_000;
+const SWEEP_MS = 10_000;
 const RECONNECT_MS = 1000;
 const SAME_EVENT_MS = 1000;
 
 const NO_TARGET = { tenant: "", subject: "", sessionId: "", detail: "", initiator: "" };
 
 /** How the SDK reaches one authority instance. */
-export type WatchTarget = Required<Pick<SessionClientOptions, "target" | "credentials">> &
+type WatchTarget = Required<Pick<SessionClientOptions, "target" | "credentials">> &
   Pick<SessionClientOptions, "serviceKey" | "serviceKeyFile">;
+
+/** An authority instance, and how to watch it. */
+export interface Source {
+  readonly instance: Instance;
+  readonly watch: WatchTarget;
+}
+
+type Content = Omit<FeedRow, "number" | "atMs" | "expiresAtMs">;
 
 /**
  * Keeps the latest revocations of all tenants that the caller may access. All tabs share its one
  * watch stream. After a failure, it resumes from its checkpoint on the next instance.
  */
 export class RevocationFeed {
-  readonly #targets: WatchTarget[];
+  /** The first is being watched. */
+  readonly #sources: Source[];
+  readonly #clock: Clock;
   readonly #closing = new AbortController();
-  readonly #rows: FeedRow[] = [];
+  #rows: FeedRow[] = [];
   #count = 0;
   #checkpoint: string | undefined;
   #failure: Failure | undefined;
@@ -40,23 +54,47 @@ export class RevocationFeed {
   #opened: Promise<void>;
   #onOpened: (() => void) | undefined;
 
-  constructor(targets: readonly WatchTarget[]) {
-    this.#targets = targets.toReversed();
+  constructor(sources: readonly Source[], clock: Clock = systemClock) {
+    this.#sources = sources.toReversed();
+    this.#clock = clock;
     this.#opened = this.#open();
+    this.#sweep();
   }
 
   /** A denied watch is repeated only for a reader, because the audit trail records each attempt. */
   async read(): Promise<Feed> {
-    if (this.#failure?.kind === "denied") this.#opened = this.#open();
-    await this.#opened;
-    const failure = this.#failure;
+    // Without Redis, a watch stays open or keeps waiting, so its own state is not enough.
+    const outage = await this.#outage();
+    if (outage === undefined) {
+      if (this.#failure?.kind === "denied") this.#opened = this.#open();
+      await this.#opened;
+    }
+    const failure = outage ?? this.#failure;
     if (failure?.kind === "denied") throw new ConsoleError("denied", failure.message);
-    return { failure, rows: this.#rows.toReversed(), discarded: this.#count - this.#rows.length };
+    const rows = this.#rows.toReversed();
+    return { failure, rows, discarded: this.#count - rows.length, nowMs: this.#clock.wallMs() };
   }
 
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#watching;
+  }
+
+  async #outage(): Promise<Failure | undefined> {
+    try {
+      await requireReady(this.#sources[0]?.instance);
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof ConsoleError)) throw error;
+      return error.failure;
+    }
+  }
+
+  #sweep(): void {
+    if (this.#closing.signal.aborted) return;
+    const nowMs = this.#clock.wallMs();
+    this.#rows = this.#rows.filter(({ expiresAtMs }) => expiresAtMs > nowMs);
+    this.#clock.setTimer(SWEEP_MS, this.#sweep.bind(this));
   }
 
   async #open(): Promise<void> {
@@ -68,14 +106,14 @@ export class RevocationFeed {
   }
 
   #start(): void {
-    const [target] = this.#targets;
+    const target = this.#sources[0]?.watch;
     if (target === undefined || this.#closing.signal.aborted) return;
     this.#watching = this.#watch(target).catch((error: unknown) => {
       this.#failure = failureOf(error);
       this.#onOpened?.();
-      this.#targets.push(...this.#targets.splice(0, 1));
+      this.#sources.push(...this.#sources.splice(0, 1));
       if (this.#failure.kind !== "denied")
-        systemClock.setTimer(RECONNECT_MS, this.#start.bind(this));
+        this.#clock.setTimer(RECONNECT_MS, this.#start.bind(this));
     });
   }
 
@@ -118,7 +156,7 @@ export class RevocationFeed {
     }
   }
 
-  #add(row: Omit<FeedRow, "number" | "atMs">, atMs = systemClock.wallMs()): void {
+  #add(row: Content, atMs = this.#clock.wallMs()): void {
     // Gaps and revocations of a whole tenant arrive once for each partition.
     function isRepeat(other: FeedRow): boolean {
       return (
@@ -128,7 +166,8 @@ export class RevocationFeed {
     }
     if ((row.scope === "tenant" || row.scope === "all") && this.#rows.some(isRepeat)) return;
     this.#count += 1;
-    this.#rows.push({ ...row, number: this.#count, atMs });
+    const expiresAtMs = Math.min(atMs, this.#clock.wallMs()) + KEEP_MS;
+    this.#rows.push({ ...row, number: this.#count, atMs, expiresAtMs });
     if (this.#rows.length > ROWS_MAX) this.#rows.shift();
   }
 }
@@ -149,7 +188,7 @@ function createClient(given: WatchTarget): SessionClient {
   }
 }
 
-function rowOf(event: LogEvent): Omit<FeedRow, "number" | "atMs" | "kind"> {
+function rowOf(event: LogEvent): Omit<Content, "kind"> {
   const { target } = event;
   return {
     scope: target.kind,
@@ -185,10 +224,14 @@ function failureOf(error: unknown): Failure {
     return { kind: "failed", message: "The watch could not start", uncertain: false };
   }
   const { reason, connectionFailure } = error;
-  const isDenied = reason === "caller-not-allowed" || reason === "caller-unknown";
+  if (reason === "caller-not-allowed") return { kind: "denied", message: "", uncertain: false };
   const message =
     connectionFailure === undefined
       ? error.message.replace(/^WatchRevocations \w+: /, "")
       : describeConnectionFailure(connectionFailure, error.message);
-  return { kind: isDenied ? "denied" : "disconnected", message, uncertain: false };
+  return {
+    kind: reason === "caller-unknown" ? "denied" : "disconnected",
+    message,
+    uncertain: false,
+  };
 }

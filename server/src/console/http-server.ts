@@ -29,6 +29,7 @@ const STATUSES: Readonly<Record<Failure["kind"], number>> = {
   "not-found": 404,
   failed: 500,
   disconnected: 503,
+  unavailable: 503,
 };
 
 /** A session or recovery token that an application put into a name or a note. */

@@ -1,10 +1,12 @@
 import type { AdminServiceClient, SessionServiceClient } from "@coatcheck/proto";
-import type { CallOptions, Metadata, ServiceError } from "@grpc/grpc-js";
+import { type CallOptions, type Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import { service as health } from "grpc-health-check";
 
 import { systemClock } from "../base/clock.js";
 import { ConsoleError, toConsoleError } from "./failure.js";
 
 const DEADLINE_MS = 10_000;
+const HEALTH_DEADLINE_MS = 3000;
 
 /** The gRPC clients of one authority instance. */
 export interface Instance {
@@ -31,33 +33,74 @@ export class Instances {
     this.#current = all.length - 1;
   }
 
-  /** The addresses, without any credentials that were pasted into them. */
   get targets(): string[] {
-    return this.#all.map(shownTarget);
+    return this.#all.map(addressOf);
   }
 
   /**
-   * Calls the current instance, and moves on to the next if it is unreachable. A call that may have
+   * Calls the current instance, and moves on to the next if it is unavailable. A call that may have
    * taken effect is not sent again.
    */
   async call<Response>(start: Start<Response>): Promise<Response & { target: string }> {
-    const first = this.#current;
-    for (let tried = 1; ; tried += 1) {
-      const index = (first + tried - 1) % this.#all.length;
-      try {
-        return await send(this.#all[index], start);
-      } catch (error) {
-        if (!(error instanceof ConsoleError) || error.failure.kind !== "disconnected") throw error;
-        this.#current = (index + 1) % this.#all.length;
-        if (error.failure.uncertain || tried === this.#all.length) throw error;
-      }
-    }
+    return await this.#failOver((instance) => send(instance, start));
+  }
+
+  /** Moves on to an instance that is ready, and returns its address. Rejects if none is. */
+  async findReady(): Promise<{ target: string }> {
+    return await this.#failOver(requireReady);
   }
 
   /** Calls the instance with one of `targets`. */
   async callAt<Response>(target: string, start: Start<Response>): Promise<Response> {
     return await send(this.#all[this.targets.indexOf(target)], start);
   }
+
+  async #failOver<Result>(
+    attempt: (instance: Instance | undefined) => Promise<Result>,
+  ): Promise<Result> {
+    const first = this.#current;
+    for (let tried = 1; ; tried += 1) {
+      const index = (first + tried - 1) % this.#all.length;
+      try {
+        return await attempt(this.#all[index]);
+      } catch (error) {
+        if (!(error instanceof ConsoleError)) throw error;
+        if (!["disconnected", "unavailable"].includes(error.failure.kind)) throw error;
+        this.#current = (index + 1) % this.#all.length;
+        if (error.failure.uncertain || tried === this.#all.length) throw error;
+      }
+    }
+  }
+}
+
+/**
+ * Rejects unless the instance is ready. Without Redis, an instance still serves its statistics and
+ * keeps watch streams open, so only the health service reveals the outage. It needs no role.
+ */
+export async function requireReady(instance: Instance | undefined): Promise<{ target: string }> {
+  const check = health["Check"];
+  if (check === undefined) throw new TypeError("grpc-health-check defines no method Check");
+  const { target, isReady } = await send<{ isReady: boolean }>(instance, ({ admin }, ...rest) => {
+    const [metadata, , done] = rest;
+    admin.makeUnaryRequest(
+      check.path,
+      check.requestSerialize,
+      check.responseDeserialize,
+      { service: "" },
+      metadata,
+      { deadline: systemClock.wallMs() + HEALTH_DEADLINE_MS },
+      (error, reply) => {
+        // A proxy may refuse the health service, which says nothing about the instance.
+        const isDown =
+          error?.code === status.UNAVAILABLE || error?.code === status.DEADLINE_EXCEEDED;
+        const isRefusing =
+          reply !== undefined && "status" in reply && reply.status === "NOT_SERVING";
+        done(isDown ? error : null, { isReady: !isRefusing });
+      },
+    );
+  });
+  if (isReady) return { target };
+  throw new ConsoleError("unavailable", `${target} responds, but cannot use Redis or is stopping`);
 }
 
 async function send<Response>(
@@ -65,7 +108,7 @@ async function send<Response>(
   start: Start<Response>,
 ): Promise<Response & { target: string }> {
   if (instance === undefined) throw new ConsoleError("invalid", "The console has no such --target");
-  const target = shownTarget(instance);
+  const target = addressOf(instance);
   const deadline = systemClock.wallMs() + DEADLINE_MS;
   return await new Promise((resolve, reject) => {
     start(instance, instance.metadata, { deadline }, (error, response) => {
@@ -75,6 +118,7 @@ async function send<Response>(
   });
 }
 
-function shownTarget({ target }: Instance): string {
-  return target.slice(target.lastIndexOf("@") + 1);
+/** Returns the address to show, without any credentials that were pasted into it. */
+export function addressOf({ target }: Pick<Instance, "target">): string {
+  return target.slice(target.lastIndexOf("@") + 1).replace(/^ipv[46]:/, "");
 }

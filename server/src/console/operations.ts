@@ -58,6 +58,7 @@ const OPERATIONS: {
   ];
 } = {
   info: [z.object({}), ({ info }) => info],
+  health: [z.object({}), ({ instances }) => instances.findReady()],
   status: [z.object({}), readStatus],
   sessions: [z.object({ ...user, cursor: text }), listSessions],
   session: [z.object({ sessionId: text }), getSession],
@@ -115,11 +116,10 @@ async function run<Name extends keyof Api>(
 }
 
 async function readStatus({ instances }: Sources): Promise<Response<"status">> {
-  const { target, incident, ...stats } = await instances.call<GetStatsResponse>(
-    ({ admin }, ...rest) => admin.getStats(GetStatsRequest.create(), ...rest),
+  const { incident, ...stats } = await instances.call<GetStatsResponse>(({ admin }, ...rest) =>
+    admin.getStats(GetStatsRequest.create(), ...rest),
   );
   return {
-    target,
     version: stats.serverVersion,
     store: stats.store,
     maxStalenessMs: millis(stats.maxStaleness) ?? 0,

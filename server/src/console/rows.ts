@@ -77,18 +77,46 @@ export function dayRow(day: PeriodStats): Day {
 
 /** Converts an entry of the audit trail. */
 export function auditRow(event: AuditEvent): AuditRow {
+  const action = event.method.slice(event.method.lastIndexOf("/") + 1);
   return {
     eventId: event.eventId,
     atMs: millis(event.at),
-    action: event.method.slice(event.method.lastIndexOf("/") + 1),
+    action,
+    result: resultOf(action, event),
     caller: event.caller,
     tenant: event.tenantId,
     subject: event.subject,
     sessionId: event.sessionId,
-    reason: nameOf(RevocationReason, event.reason),
+    reason: REASONS.get(event.reason) ?? nameOf(RevocationReason, event.reason),
     note: event.reasonAdmin,
     status: status[event.statusCode] ?? String(event.statusCode),
   };
+}
+
+const REASONS = new Map<RevocationReason, string>([
+  [RevocationReason.LIMIT_EXCEEDED, "evicted by the session limit"],
+  [RevocationReason.REPLACED, "replaced by a new session"],
+]);
+
+const RESULTS = new Map([
+  ["CreateSession", "Session created"],
+  ["UpdateSession", "Session updated"],
+  // The entries of these two cannot be told apart.
+  ["RotateSession", "Login or token rotation"],
+  ["RecoverSession", "Session recovered"],
+  ["SetIncidentMode", "Incident mode changed"],
+  ["expiry", "Session expired"],
+  ["reassertion", "Revocation replayed"],
+]);
+
+/** An entry names the call that caused it, so a login that evicts a session writes two alike. */
+function resultOf(action: string, event: AuditEvent): string {
+  if (event.statusCode !== 0) return "";
+  const isRevocation = action.includes("Revoke");
+  if (event.sessionId !== "" && (isRevocation || event.reason !== RevocationReason.UNSPECIFIED)) {
+    return "Session revoked";
+  }
+  return isRevocation ? "Sessions revoked" : (RESULTS.get(action) ?? "");
 }
 
 /** Converts an optional time to ms. */

@@ -40,6 +40,10 @@ export const STYLE = css`
   }
   bdi {
     overflow-wrap: anywhere;
+    white-space: pre-wrap;
+  }
+  .port {
+    display: inline-block;
   }
   time {
     white-space: nowrap;
@@ -258,6 +262,13 @@ export const STYLE = css`
     max-width: 32rem;
     padding: 1.5rem;
     border-radius: 0.6rem;
+  }
+  dialog .actions {
+    position: sticky;
+    bottom: -1.5rem;
+    margin-block: 0 -1.5rem;
+    padding-block: 1rem 1.5rem;
+    background: var(--pico-card-background-color);
   }
   dialog fieldset {
     min-width: 0;

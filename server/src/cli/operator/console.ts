@@ -49,7 +49,8 @@ async function runDemo(common: Pick<Launch, "port" | "print">, stop: AbortSignal
   const demo = await startDemo();
   try {
     const { target, serviceKey, tenant, sampleUsers } = demo;
-    await run({ ...common, authorities: [{ target }], serviceKey, tenant, sampleUsers }, stop);
+    const authorities = [{ target, hasOwnKey: true }];
+    await run({ ...common, authorities, serviceKey, tenant, sampleUsers }, stop);
   } finally {
     await demo.close();
   }
@@ -57,7 +58,10 @@ async function runDemo(common: Pick<Launch, "port" | "print">, stop: AbortSignal
 
 async function run({ print, serviceKey, ...launch }: Launch, stop: AbortSignal): Promise<void> {
   const { startConsole } = await import("../../console/console.js");
-  const distinct = new Map(launch.authorities.map((options) => [options.target, options]));
+  const { addressOf } = await import("../../console/instances.js");
+  const distinct = new Map(
+    launch.authorities.flatMap(splitList).map((one) => [addressOf(one), one]),
+  );
   const authorities = [...distinct.values()].map((options) => ({
     watch: sdkOptions(options, serviceKey),
     instance: connect(options, serviceKey),
@@ -75,6 +79,14 @@ async function run({ print, serviceKey, ...launch }: Launch, stop: AbortSignal):
   } finally {
     for (const { instance } of authorities) instance.close();
   }
+}
+
+/** A channel to an `ipv4:` or `ipv6:` list calls only one instance, so each gets its own. */
+function splitList(options: ConnectionOptions): ConnectionOptions[] {
+  const [scheme] = /^ipv[46]:/.exec(options.target) ?? [];
+  const addresses = options.target.slice(scheme?.length).match(/[^,]+/g);
+  if (scheme === undefined || addresses === null) return [options];
+  return addresses.map((address) => ({ ...options, target: scheme + address }));
 }
 
 function explain(error: unknown): never {

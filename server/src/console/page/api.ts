@@ -6,6 +6,7 @@
 /** The operations. Each is a POST to `/api/<name>`. */
 export interface Api {
   info: Operation<object, Info>;
+  health: Operation<object, { target: string }>;
   status: Operation<object, Status>;
   sessions: Operation<User & Paged, Page<SessionRow>>;
   session: Operation<{ sessionId: string }, SessionRow>;
@@ -24,8 +25,12 @@ interface Operation<Request, Response> {
 
 /** The body of every response that is not 200. */
 export interface Failure {
-  /** `locked` means that the console refused the browser, and `denied` that the authority did. */
-  kind: "locked" | "denied" | "invalid" | "not-found" | "disconnected" | "failed";
+  /**
+   * `locked` means that the console refused the browser, and `denied` that the authority did. An
+   * `unavailable` authority responds, but cannot serve.
+   */
+  kind: "locked" | "denied" | "invalid" | "not-found" | "disconnected" | "unavailable" | "failed";
+  /** Empty if the caller lacks a role or a tenant. The view names what it needs. */
   message: string;
   /** True if the request may have taken effect. */
   uncertain: boolean;
@@ -58,7 +63,6 @@ export interface Info {
 
 /** The state of one authority instance. */
 export interface Status {
-  target: string;
   version: string;
   store: string;
   maxStalenessMs: number;
@@ -116,17 +120,20 @@ export interface Revoked {
 
 /** The latest revocations, newest first. */
 export interface Feed {
-  /** Set while the watch is reconnecting. */
+  /** Set while the watch is reconnecting, or its instance is not ready. */
   failure: Failure | undefined;
   rows: FeedRow[];
   /** The number of older rows that were discarded. */
   discarded: number;
+  /** The time on the console's clock, which can differ from the browser's. */
+  nowMs: number;
 }
 
 /** A revocation, a change that may include revocations, or a gap in the log. */
 export interface FeedRow extends User {
   number: number;
   atMs: number;
+  expiresAtMs: number;
   kind: "revoked" | "changed" | "gap";
   scope: "session" | "subject" | "tenant" | "all";
   sessionId: string;
@@ -179,6 +186,8 @@ export interface AuditRow extends User {
   eventId: string;
   atMs: number | undefined;
   action: string;
+  /** What the call did, in words. Empty if it failed, or if `action` says it all. */
+  result: string;
   caller: string;
   sessionId: string;
   reason: string;

@@ -1,13 +1,13 @@
 import type { VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 
-import type { Info, Status } from "./api.js";
+import type { Failure, Info, Status } from "./api.js";
 import { Audit } from "./audit.js";
 import { SessionCounts } from "./counts.js";
 import { durationText } from "./format.js";
 import { IncidentMode, restrictionsText } from "./incident.js";
-import { Badge, Loaded, Text, type ViewProps } from "./parts.js";
-import { type Query, useQuery } from "./query.js";
+import { Address, Badge, Loaded, Outage, Text, TITLES, type ViewProps } from "./parts.js";
+import { isOutage, type Query, useQuery } from "./query.js";
 import { Revocations } from "./revocations.js";
 import { linkTo, type Route } from "./route.js";
 import { Services } from "./services.js";
@@ -20,7 +20,7 @@ const VIEWS = [
   [
     "revocations",
     "Revocations",
-    "Revocations since the console started, newest first.",
+    "Revocations as they happen, newest first. Each is kept for up to an hour.",
     Revocations,
   ],
   [
@@ -38,8 +38,14 @@ const VIEWS = [
 export function App({ route }: { route: Route }): VNode {
   // This never calls the authority. It notices a console that has stopped or restarted.
   const info = useQuery("info", {}, 2000);
-  if (info.data)
-    return <Shell route={route} info={info.data} isDown={info.failure !== undefined} />;
+  useEffect(() => {
+    // Another tab has opened a launch link, and stored the new key.
+    addEventListener("storage", info.refresh);
+    return () => {
+      removeEventListener("storage", info.refresh);
+    };
+  }, []);
+  if (info.data) return <Shell route={route} info={info.data} />;
   return (
     <main class="alone">
       <h1>Coatcheck console</h1>
@@ -60,7 +66,9 @@ export function App({ route }: { route: Route }): VNode {
   );
 }
 
-function Shell({ route, info, isDown }: { route: Route; info: Info; isDown: boolean }): VNode {
+function Shell({ route, info }: { route: Route; info: Info }): VNode {
+  const health = useQuery("health", {}, 1000);
+  const outage = isOutage(health.failure) ? health.failure : undefined;
   const status = useQuery("status", {}, 2000);
   const [id, title, lead, Body]: View = VIEWS.find(([name]) => name === route.view) ?? VIEWS[0];
   const { params } = route;
@@ -92,7 +100,7 @@ function Shell({ route, info, isDown }: { route: Route; info: Info; isDown: bool
             </a>
           ))}
         </nav>
-        <Connection status={status} isDown={isDown} />
+        <Connection target={health.data?.target} outage={outage} status={status} />
       </header>
       <main>
         <Banner status={status} />
@@ -100,25 +108,31 @@ function Shell({ route, info, isDown }: { route: Route; info: Info; isDown: bool
           {title}
         </h1>
         <p class="lead">{lead}</p>
-        <Body info={info} params={params} tenant={tenant} status={status} />
+        <Outage.Provider value={outage}>
+          <Body info={info} params={params} tenant={tenant} status={status} />
+        </Outage.Provider>
       </main>
     </div>
   );
 }
 
-function Connection({ status, isDown }: { status: Query<Status>; isDown: boolean }): VNode {
-  const { data, failure } = status;
-  const isLimited = !isDown && failure?.kind === "denied";
-  const isLost = isDown || (failure !== undefined && !isLimited);
+function Connection(props: {
+  target: string | undefined;
+  outage: Failure | undefined;
+  status: Query<Status>;
+}): VNode {
+  const { target, outage } = props;
+  const { data, failure } = props.status;
+  const isLimited = outage === undefined && failure?.kind === "denied";
   return (
     <div class="connection" role="status">
-      {isLost && <Badge tone="bad">Disconnected</Badge>}
+      {outage && <Badge tone="bad">{TITLES[outage.kind]}</Badge>}
       {isLimited && <Badge tone="warn">Limited access</Badge>}
       {isLimited && <small>This caller cannot see whether incident mode is on.</small>}
-      {data && !isLost && <Badge tone="good">Connected</Badge>}
-      {data && (
+      {target !== undefined && !outage && !isLimited && <Badge tone="good">Connected</Badge>}
+      {target !== undefined && (
         <small>
-          <Text of={data.target} />
+          <Address of={target} />
         </small>
       )}
       {data && (

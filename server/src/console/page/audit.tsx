@@ -76,9 +76,10 @@ const COLUMNS: Readonly<Record<string, (row: AuditRow) => VNode>> = {
       {clockText(atMs)} <small>{dateText(atMs)}</small>
     </time>
   ),
-  Action: ({ action, status }) => (
+  Action: ({ action, result, status }) => (
     <>
-      {action} {status !== "OK" && <Badge tone="bad">{status}</Badge>}
+      {result === "" ? action : result} {status !== "OK" && <Badge tone="bad">{status}</Badge>}
+      {result !== "" && <small>via {action}</small>}
     </>
   ),
   Caller: ({ caller }) => <Text of={caller} />,

@@ -23,15 +23,15 @@ export function Device(props: { session: SessionRow; onRevoke: () => void }): VN
       </svg>
       <div class="what" id={`device-${sessionId}`}>
         <strong>
-          <Text of={session.browser} or="Unknown browser" />
+          <Text of={session.browser} or="Unknown browser" short />
         </strong>
         <small>
-          <Text of={session.deviceName} or="Unnamed device" />
+          <Text of={session.deviceName} or="Unnamed device" short />
         </small>
       </div>
       <div class="where">
         <small>Address</small>
-        <Text of={session.address} />
+        <Text of={session.address} short />
       </div>
       <div class="when">
         <small>Last activity</small>
@@ -77,6 +77,7 @@ function detailsOf(session: SessionRow): [string, string][] {
   const level = session.aal === 0 ? [] : [`AAL ${session.aal}`];
   return Object.entries({
     "Session id": session.sessionId,
+    User: session.subject,
     Created: timeText(session.createdAtMs),
     "Last activity": timeText(session.lastSeenAtMs),
     "Expires if idle": timeText(session.idleExpiresAtMs),
@@ -88,6 +89,8 @@ function detailsOf(session: SessionRow): [string, string][] {
     Application: session.clientId,
     "Created by": session.origin,
     Policy: session.policy,
+    "Device name": session.deviceName,
+    Address: session.address,
     "Device id": session.deviceId,
     "User agent": session.userAgent,
     "Attribute names": session.attributeNames.join(", "),

@@ -1,5 +1,5 @@
 import type { TargetedSubmitEvent, VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 
 import type { Incident } from "./api.js";
 import { Confirm, type Outcome, Report } from "./confirm.js";
@@ -25,16 +25,21 @@ export function restrictionsText({ maxStalenessMs, stopCaching, stopCreating }: 
 /** Shows, sets and ends incident mode. */
 export function IncidentMode({ status }: ViewProps): VNode {
   const [wanted, setWanted] = useState<Incident>();
-  const [outcome, setOutcome] = useState<Outcome>();
+  const [outcome, setOutcome] = useState<Outcome & { isOn: boolean }>();
+  const isOn = status.data && status.data.incident !== undefined;
+  // The mode can also expire, or be changed elsewhere. That outdates the last report.
+  useLayoutEffect(() => {
+    if (outcome?.isOn !== isOn) setOutcome(undefined);
+  }, [isOn]);
   function close(result: Outcome | undefined): void {
     setWanted(undefined);
-    setOutcome(result && { ...result });
+    setOutcome(result && { ...result, isOn: wanted !== END });
     status.refresh();
   }
   return (
     <>
       {wanted && <Change mode={wanted} onClose={close} />}
-      <Report outcome={outcome} />
+      <Report outcome={wanted ? undefined : outcome} />
       <Loaded query={status} needs="auditor or admin, with access to all tenants">
         {({ incident, maxStalenessMs }) => (
           <>

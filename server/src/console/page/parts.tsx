@@ -1,8 +1,8 @@
-import type { ComponentChildren, VNode } from "preact";
-import { useState } from "preact/hooks";
+import { type ComponentChildren, createContext, type VNode } from "preact";
+import { useContext, useState } from "preact/hooks";
 
-import type { Failure, Info, Status } from "./api.js";
-import type { Query } from "./query.js";
+import type { Failure, Info, Status, User } from "./api.js";
+import { isOutage, type Query } from "./query.js";
 import { linkTo, type Route } from "./route.js";
 
 /** What every view receives. */
@@ -14,24 +14,45 @@ export interface ViewProps {
   readonly status: Query<Status>;
 }
 
+/** The failure of the health check. It applies to every view, even if the view's own reads work. */
+export const Outage = createContext<Failure | undefined>(undefined);
+
 /** Control and format characters, except the two joiners that scripts and emoji need. */
 const INVISIBLE = /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
-/** Shows text from outside. It cannot reorder its surroundings or hide characters. */
-export function Text({ of, or = "–" }: { of: string; or?: string }): VNode {
+const OUTER_SPACE = /^\s+|\s+$/g;
+const LONG = /^(.{44}).{2,}(.{15})$/su;
+
+/**
+ * Shows text from outside. It cannot reorder its surroundings or hide characters. `short` omits the
+ * middle of a long text, because ids often differ only at the end.
+ */
+export function Text(props: { of: string; or?: string; short?: boolean | undefined }): VNode {
+  const { of, or = "–", short = false } = props;
   if (of === "") return <span class="muted">{or}</span>;
-  const shown = of.replace(
-    INVISIBLE,
-    (found) => `\\u{${found.codePointAt(0)?.toString(16) ?? ""}}`,
+  const whole = of
+    .replace(INVISIBLE, (found) => `\\u{${found.codePointAt(0)?.toString(16) ?? ""}}`)
+    .replace(OUTER_SPACE, (found) => "␣".repeat(found.length));
+  const shown = short ? whole.replace(LONG, "$1…$2") : whole;
+  return <bdi title={shown === whole ? undefined : whole}>{shown}</bdi>;
+}
+
+/** Shows the address of an authority instance. A line never breaks inside its port. */
+export function Address({ of }: { of: string }): VNode {
+  const port = /:\d+$/.exec(of)?.[0] ?? "";
+  return (
+    <span>
+      <Text of={of.slice(0, of.length - port.length)} />
+      <span class="port">{port}</span>
+    </span>
   );
-  return <bdi>{shown}</bdi>;
 }
 
 /** Links to a user's devices. */
-export function UserLink({ tenant, subject }: { tenant: string; subject: string }): VNode {
+export function UserLink({ tenant, subject, short }: User & { short?: boolean }): VNode {
   return (
     <a href={linkTo("users", { tenant, subject })}>
-      <Text of={subject} />
+      <Text of={subject} short={short} />
     </a>
   );
 }
@@ -60,12 +81,14 @@ export function Empty(props: { title: string; children?: ComponentChildren }): V
   );
 }
 
-const TITLES: Readonly<Record<Failure["kind"], string>> = {
+/** The heading of each kind of failure. */
+export const TITLES: Readonly<Record<Failure["kind"], string>> = {
   locked: "Locked",
   denied: "Access denied",
   invalid: "Check your input",
   "not-found": "Not found",
   disconnected: "Disconnected",
+  unavailable: "Authority unavailable",
   failed: "The request failed",
 };
 
@@ -80,9 +103,12 @@ export function Problem(props: {
   return (
     <div class={`notice ${kind === "denied" || kind === "failed" ? "bad" : "warn"}`} role="alert">
       <strong>{props.title ?? TITLES[kind]}</strong>
-      {kind === "denied" && <p>The console's caller needs the role {props.needs}.</p>}
       <p>
-        <Text of={`${message}.`} />
+        {message === "" ? (
+          `The console's caller needs the role ${props.needs}.`
+        ) : (
+          <Text of={`${message}.`} />
+        )}
       </p>
       {props.children}
     </div>
@@ -95,13 +121,13 @@ export function Loaded<Data>(props: {
   needs: string;
   children: (data: Data) => ComponentChildren;
 }): VNode {
-  const { data, failure, refresh } = props.query;
-  const isOutage = failure?.kind === "disconnected" || failure?.kind === "failed";
+  const outage = useContext(Outage);
+  const { data, failure = outage, refresh } = props.query;
   return (
     <>
       {failure && (
         <Problem failure={failure} needs={props.needs}>
-          {isOutage && (
+          {isOutage(failure) && (
             <p>Retrying automatically. {data !== undefined && "The data below may be outdated."}</p>
           )}
           {failure.kind === "denied" && (
@@ -112,7 +138,7 @@ export function Loaded<Data>(props: {
         </Problem>
       )}
       {data !== undefined && props.children(data)}
-      {data === undefined && failure === undefined && (
+      {data === undefined && props.query.failure === undefined && (
         <p class="empty" role="status">
           <span aria-busy="true" /> Loading…
         </p>

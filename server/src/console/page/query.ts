@@ -6,6 +6,7 @@ import { request } from "./request.js";
 /** The pause before a failed read is repeated. */
 const RETRY_MS: Readonly<Record<Failure["kind"], number>> = {
   disconnected: 2000,
+  unavailable: 2000,
   locked: 2000,
   failed: 5000,
   denied: 4000,
@@ -22,6 +23,11 @@ export interface Query<Data> {
   readonly data?: Data | undefined;
   readonly failure?: Failure | undefined;
   readonly refresh: () => void;
+}
+
+/** True for a failure that can pass without anyone changing the request or the caller's rights. */
+export function isOutage(failure: Failure | undefined): boolean {
+  return ["disconnected", "unavailable", "failed"].includes(failure?.kind ?? "");
 }
 
 /** Reads now, again every `everyMs` while the tab is visible, and again after a failure. */
@@ -42,8 +48,11 @@ export function useQuery<Name extends keyof Api>(
     function read(): void {
       request(name, body).then(({ data, failure }) => {
         if (!isCurrent) return;
-        const isOutage = failure?.kind === "disconnected" || failure?.kind === "failed";
-        setState((old) => ({ key, failure, data: isOutage && old.key === key ? old.data : data }));
+        setState((old) => ({
+          key,
+          failure,
+          data: isOutage(failure) && old.key === key ? old.data : data,
+        }));
         const pauseMs = failure === undefined ? everyMs : RETRY_MS[failure.kind];
         denials = failure?.kind === "denied" ? denials + 1 : 0;
         const factor = 2 ** Math.min(Math.max(denials - 1, 0), DOUBLINGS_MAX);

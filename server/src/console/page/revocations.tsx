@@ -1,18 +1,20 @@
 import type { ComponentChildren, VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useEffect, useMemo, useState } from "preact/hooks";
 
 import type { Feed, FeedRow } from "./api.js";
 import { clockText, countText, timeText } from "./format.js";
-import { Badge, Empty, Loaded, SessionLink, Table, Text, UserLink } from "./parts.js";
+import { Badge, Empty, Loaded, Outage, SessionLink, Table, Text, UserLink } from "./parts.js";
 import { useQuery } from "./query.js";
 
 /** Shows revocations as they happen. */
 export function Revocations(): VNode {
   const query = useQuery("revocations", {}, 1000);
   const [paused, setPaused] = useState<Feed>();
-  const feed = query.data;
-  const failure = query.failure ?? feed?.failure;
-  const data = failure !== undefined && feed?.rows.length === 0 ? undefined : (paused ?? feed);
+  const feed = useMemo(() => query.data && onOwnClock(query.data), [query.data]);
+  const outage = useContext(Outage);
+  const failure = query.failure ?? feed?.failure ?? outage;
+  const shown = useUnexpired(paused ?? feed);
+  const data = failure !== undefined && shown?.rows.length === 0 && !paused ? undefined : shown;
   function toggle(): void {
     setPaused(paused ? undefined : feed);
   }
@@ -23,6 +25,7 @@ export function Revocations(): VNode {
           <header class="bar">
             <div role="status">
               {paused && <Badge tone="warn">Paused</Badge>}
+              {!paused && failure && <Badge tone="warn">Outdated</Badge>}
               {!paused && !failure && <Badge tone="good">Live</Badge>}
             </div>
             <button class="quiet" onClick={toggle}>
@@ -30,7 +33,7 @@ export function Revocations(): VNode {
             </button>
           </header>
           {rows.length === 0 ? (
-            <Empty title="No revocations yet">
+            <Empty title={discarded === 0 ? "No revocations yet" : "No recent revocations"}>
               Revocations appear here as they happen. The audit trail has earlier ones.
             </Empty>
           ) : (
@@ -56,6 +59,29 @@ export function Revocations(): VNode {
       )}
     </Loaded>
   );
+}
+
+function onOwnClock(feed: Feed): Feed {
+  const nowMs = Date.now();
+  const aheadMs = nowMs - feed.nowMs;
+  const rows = feed.rows.map((row) => ({ ...row, expiresAtMs: row.expiresAtMs + aheadMs }));
+  return { ...feed, rows, nowMs };
+}
+
+/** Omits expired rows, which the page still holds while it is paused, hidden or disconnected. */
+function useUnexpired(feed: Feed | undefined): Feed | undefined {
+  const [, setTime] = useState(0);
+  useEffect(() => {
+    const timer = setInterval(() => {
+      setTime(Date.now());
+    }, 5000);
+    return () => {
+      clearInterval(timer);
+    };
+  }, []);
+  if (feed === undefined) return undefined;
+  const rows = feed.rows.filter(({ expiresAtMs }) => expiresAtMs > Date.now());
+  return { ...feed, rows, discarded: feed.discarded + feed.rows.length - rows.length };
 }
 
 function eventOf(row: FeedRow): ComponentChildren {

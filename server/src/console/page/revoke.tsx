@@ -40,14 +40,14 @@ export function RevokeDialog(props: {
       <dl>
         <dt>User</dt>
         <dd>
-          <Text of={subject} or="anonymous" /> in <Text of={tenant} />
+          <Text of={subject} or="anonymous" short /> in <Text of={tenant} short />
         </dd>
         <dt>Device</dt>
-        <dd>{session ? <Text of={session.browser} or="unknown" /> : "Every device"}</dd>
+        <dd>{session ? <Text of={session.browser} or="unknown" short /> : "Every device"}</dd>
         {session && <dt>Address</dt>}
         {session && (
           <dd>
-            <Text of={session.address} />
+            <Text of={session.address} short />
           </dd>
         )}
       </dl>

@@ -2,7 +2,17 @@ import type { VNode } from "preact";
 
 import type { WatcherRow } from "./api.js";
 import { countText, durationText } from "./format.js";
-import { Badge, Empty, Loaded, Pager, Table, Text, usePages, type ViewProps } from "./parts.js";
+import {
+  Address,
+  Badge,
+  Empty,
+  Loaded,
+  Pager,
+  Table,
+  Text,
+  usePages,
+  type ViewProps,
+} from "./parts.js";
 import { useQuery } from "./query.js";
 
 /** Lists the clients of each authority instance. */
@@ -13,7 +23,8 @@ export function Services({ info }: ViewProps): VNode {
         <Instance key={target} target={target} />
       ))}
       <p class="muted">
-        An instance knows only its own clients. To see them all, start the console with one{" "}
+        Each section shows the clients of one instance, even if its address is a load balancer or a
+        DNS name with several addresses. To see all clients, start the console with one{" "}
         <code>--target</code> for each instance.
       </p>
     </>
@@ -27,7 +38,7 @@ function Instance({ target }: { target: string }): VNode {
     <section aria-label={`Instance ${target}`}>
       <header class="bar">
         <h2>
-          Instance <Text of={target} />
+          Instance <Address of={target} />
         </h2>
         {query.data && <span class="muted">{countText(query.data.total, "client")}</span>}
       </header>
@@ -54,7 +65,7 @@ function Instance({ target }: { target: string }): VNode {
                 ),
                 Caller: ({ caller }) => <Text of={caller} />,
                 Lag: lagOf,
-                Connection: ({ streaming }) => (streaming ? "Streaming" : "No stream here"),
+                Connection: connectionOf,
                 "Last sync": ({ lastSyncAgeMs: ms }) => (
                   <Text of={ms === undefined ? "" : `${durationText(ms)} ago`} />
                 ),
@@ -66,6 +77,16 @@ function Instance({ target }: { target: string }): VNode {
       </Loaded>
       <Pager pages={pages} next={query.data?.next} />
     </section>
+  );
+}
+
+function connectionOf({ streaming }: WatcherRow): VNode {
+  if (streaming) return <>Streaming</>;
+  return (
+    <>
+      Sync requests only
+      <small>Its stream is on another instance, or closed</small>
+    </>
   );
 }
 

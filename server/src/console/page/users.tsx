@@ -1,5 +1,5 @@
 import type { ComponentChildren, VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 
 import type { SessionRow, User } from "./api.js";
 import { type Outcome, Report } from "./confirm.js";
@@ -52,11 +52,13 @@ function Devices(user: User): VNode {
   const query = useQuery("sessions", { ...user, cursor: pages.cursor }, REFRESH_MS);
   const [dialog, revoke] = useRevocation(query.refresh);
   const isWhole = pages.cursor === "" && query.data?.next === "";
+  const wasFound = useRef(false);
+  if (query.data?.rows[0]) wasFound.current = true;
   return (
     <section>
       <header class="bar">
         <h2>
-          <Text of={user.subject} />
+          <Text of={user.subject} short />
         </h2>
         <a href={linkTo("audit", { ...user })}>Audit trail of this user</a>
         {query.data && (
@@ -70,7 +72,8 @@ function Devices(user: User): VNode {
         {({ rows }) =>
           rows.length === 0 ? (
             <Empty title={isWhole ? "No active sessions" : "No sessions on this page"}>
-              {isWhole && "The tenant and the user must match exactly, including their case."}
+              {isWhole &&
+                (wasFound.current ? "All sessions of this user have ended." : hintFor(user))}
             </Empty>
           ) : (
             <>
@@ -96,6 +99,12 @@ function Devices(user: User): VNode {
   );
 }
 
+function hintFor({ subject }: User): string {
+  return subject === subject.trim()
+    ? "The tenant and the user must match exactly, including their case."
+    : "The user that you entered begins or ends with a space, and must match exactly.";
+}
+
 function OneSession({ sessionId }: { sessionId: string }): VNode {
   const query = useQuery("session", { sessionId }, REFRESH_MS);
   const [dialog, revoke] = useRevocation(query.refresh);
@@ -105,7 +114,7 @@ function OneSession({ sessionId }: { sessionId: string }): VNode {
   return (
     <section>
       <header class="bar">
-        <h2>Session {data && data.subject !== "" && ["of ", <UserLink {...data} />]}</h2>
+        <h2>Session {data && data.subject !== "" && ["of ", <UserLink {...data} short />]}</h2>
       </header>
       {dialog}
       {failure?.kind === "not-found" ? (
