@@ -3,9 +3,9 @@ import { type IncomingMessage, type OutgoingHttpHeaders, request } from "node:ht
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 
+import { systemClock } from "#server/base/clock.js";
 import { connect as connectTo, sdkOptions } from "#server/cli/operator/connection.js";
 import { RevocationFeed } from "#server/console/feed.js";
-import { systemClock } from "#server/base/clock.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { startChild } from "../../fixtures/child.js";
@@ -193,6 +193,7 @@ describe("coatcheck console --demo", () => {
         COATCHECK_CA: "missing.pem",
         COATCHECK_SERVICE_KEY_FILE: "package.json",
         TMPDIR: "package.json/unwritable",
+        TSX_DISABLE_CACHE: "1",
         grpc_proxy: `http://${real.address}`,
       },
     });

@@ -26,7 +26,7 @@ export function restrictionsText({ maxStalenessMs, stopCaching, stopCreating }: 
 export function IncidentMode({ status }: ViewProps): VNode {
   const [wanted, setWanted] = useState<Incident>();
   const [outcome, setOutcome] = useState<Outcome & { isOn: boolean }>();
-  const isOn = status.data && status.data.incident !== undefined;
+  const isOn = status.data?.incident !== undefined;
   // The mode can also expire, or be changed elsewhere. That outdates the last report.
   useLayoutEffect(() => {
     if (outcome?.isOn !== isOn) setOutcome(undefined);

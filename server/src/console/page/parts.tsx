@@ -20,7 +20,7 @@ export const Outage = createContext<Failure | undefined>(undefined);
 /** Control and format characters, except the two joiners that scripts and emoji need. */
 const INVISIBLE = /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
-const OUTER_SPACE = /^\s+|\s+$/g;
+const OUTER_SPACE = /^\s+|(?<!\s)\s+$/g;
 const LONG = /^(.{44}).{2,}(.{15})$/su;
 
 /**
