@@ -1,6 +1,7 @@
 import { parseConfigurationFile, parseYaml } from "#server/configuration/read-file.js";
 import { edgeSchema } from "#server/edge/schema.js";
 import { describe, expect, it } from "vitest";
+import { parse, stringify } from "yaml";
 
 import { filesUnder } from "./support/files.js";
 import { type Snippet, SnippetPackage } from "./support/snippets.js";
@@ -65,8 +66,11 @@ it("the manual's TypeScript fragments compile", () => {
 
 describe("the manual's configuration files", () => {
   const files = blocksIn("yaml")
-    // These are fragments for Kubernetes and Prometheus.
-    .filter(({ code }) => !/^(?:command:|- alert:|# Ingress|# Istio)/.test(code))
+    // These are for Kubernetes, Envoy and Prometheus.
+    .filter(
+      ({ code }) =>
+        !/^(?:command:|- alert:|# (?:Ingress|Istio|Envoy|values|certificates))/.test(code),
+    )
     .map(({ place, code }) => ({
       place,
       code: code.replaceAll(/(?<="sha256:)[^"]+/g, "a".repeat(64)),
@@ -77,4 +81,16 @@ describe("the manual's configuration files", () => {
 
     expect(isEdge ? parseYaml(code, edgeSchema) : parseConfigurationFile(code)).not.toEqual({});
   });
+});
+
+// Helm does not check these files. test/deploy checks the other values, and installs the chart.
+it("the manual's Helm values contain valid configuration files", () => {
+  const blocks = blocksIn("yaml").filter(({ code }) => code.startsWith("# values"));
+  const { authority, edge } = parse(blocks.map(({ code }) => code).join("")) as Record<
+    "authority" | "edge",
+    { config: object }
+  >;
+
+  expect(parseConfigurationFile(stringify(authority.config)).callers).not.toEqual([]);
+  expect(parseYaml(stringify(edge.config), edgeSchema)).toHaveProperty("rules.user");
 });
