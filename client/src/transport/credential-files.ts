@@ -24,7 +24,8 @@ export function openIdentity(
 ): LiveFiles<Identity> {
   const chain = new NamedFile("credentials.certificateChainFile", chainPath);
   const key = new NamedFile("credentials.privateKeyFile", keyPath);
-  return new LiveFiles([chain, key], (isRenewal) => {
+  let validTo = "";
+  function read(isRenewal: boolean): Identity {
     const certificateChain = readCertificates(chain);
     const privateKey = Buffer.from(key.read());
     if (!privateKey.includes("PRIVATE KEY-----"))
@@ -41,8 +42,15 @@ export function openIdentity(
     // At startup there is no better certificate to keep, and a renewal may be about to arrive.
     // eslint-disable-next-line no-restricted-syntax -- a certificate's dates are wall-clock times
     if (isRenewal) refuseOutOfDate(chain, certificate, clock.wallMs());
+    ({ validTo } = certificate);
     return { certificateChain, privateKey };
-  });
+  }
+  return new LiveFiles([chain, key], read, () =>
+    // eslint-disable-next-line no-restricted-syntax -- a certificate's dates are wall-clock times
+    Date.parse(validTo) <= clock.wallMs()
+      ? `the certificate that was loaded from ${chainPath} expired at ${validTo}`
+      : undefined,
+  );
 }
 
 /** Reads `serviceKeyFile`. Throws an `InvalidArgumentError` if it is unusable. */

@@ -79,18 +79,29 @@ export interface WatchContext {
 export class LiveFiles<Value> {
   readonly #files: readonly NamedFile[];
   readonly #read: (isRenewal: boolean) => Value;
+  readonly #expiry: (() => string | undefined) | undefined;
   #current: Value;
   /** The state of the files at the last poll, and when they were last read successfully. */
   #seen: string;
   #loaded: string;
   /** The problem that was logged last, if it has not been fixed. */
   #problem: string | undefined;
+  /** The expiry that was logged last. */
+  #expired: string | undefined;
   #timer: Timer | undefined;
 
-  /** Calls `read`, and throws what it throws. */
-  constructor(files: readonly NamedFile[], read: (isRenewal: boolean) => Value) {
+  /**
+   * Calls `read`, and throws what it throws. `expiry` returns a description once the current value
+   * has expired.
+   */
+  constructor(
+    files: readonly NamedFile[],
+    read: (isRenewal: boolean) => Value,
+    expiry?: () => string | undefined,
+  ) {
     this.#files = files;
     this.#read = read;
+    this.#expiry = expiry;
     this.#seen = this.#loaded = this.#state();
     this.#current = read(false);
   }
@@ -109,6 +120,7 @@ export class LiveFiles<Value> {
       // Unusable files are read at every poll, because a certificate becomes valid without a write.
       const isDue = state !== this.#loaded || this.#problem !== undefined;
       if (isSettled && isDue) this.#reload(context.logger);
+      if (isSettled) this.#reportExpiry(context.logger);
     });
   }
 
@@ -135,6 +147,16 @@ export class LiveFiles<Value> {
         { why },
       );
     }
+  }
+
+  #reportExpiry(logger: Logger | undefined): void {
+    const why = this.#expiry?.();
+    if (why === undefined || why === this.#expired) return;
+    this.#expired = why;
+    logger?.warn(
+      "the client certificate has expired; the authority will refuse new connections until the files are renewed",
+      { why },
+    );
   }
 
   #state(): string {

@@ -65,6 +65,10 @@ const REST_MAX_MS = 250;
 /** Hints to log for errors from the authority that only an operator can fix. */
 const HINTS = new Map([
   [
+    "client-certificate-refused",
+    "the certificate in --cert has expired, or the authority does not trust its CA",
+  ],
+  [
     "caller-unknown",
     "the authority does not recognize the edge; check that the key in COATCHECK_SERVICE_KEY_FILE, or the certificate in --cert, belongs to a caller",
   ],
@@ -198,9 +202,18 @@ export class Decider {
     return { session, issuedAtMs, expiresAtMs: issuedAtMs + holdsForMs };
   }
 
+  /** A validation reports every connection failure as `unreachable`. The SDK's status has the cause. */
+  #specific(cause: unknown): unknown {
+    const reason =
+      cause instanceof SessionAuthorityError ? (cause.connectionFailure ?? cause.reason) : cause;
+    if (reason !== "unreachable") return reason;
+    const { lastFailure, syncAgeMs = Infinity } = this.#parts.settings.current.sessions.status();
+    return lastFailure !== undefined && lastFailure.ageMs <= syncAgeMs ? lastFailure.cause : reason;
+  }
+
   #warn(cause: unknown, rule: string): void {
     const { clock, log } = this.#parts;
-    const reason = cause instanceof SessionAuthorityError ? cause.reason : cause;
+    const reason = this.#specific(cause);
     const why = typeof reason === "string" ? reason : "internal error in the edge";
     if (clock.monotonicMs() < (this.#warnedAtMs.get(why) ?? -Infinity) + WARN_EVERY_MS) return;
     this.#warnedAtMs.set(why, clock.monotonicMs());

@@ -222,10 +222,16 @@ function loggerOf(log: Log): Logger {
   function at(level: "info" | "warn"): Logger["info"] {
     return (message, fields = {}) => {
       log[level](
-        Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)])),
+        Object.fromEntries(
+          Object.entries(fields).map(([name, value]) => [name, toLogValue(value)]),
+        ),
         message,
       );
     };
   }
   return { info: at("info"), warn: at("warn") };
+}
+
+function toLogValue(value: unknown): string | number | boolean {
+  return typeof value === "number" || typeof value === "boolean" ? value : String(value);
 }

@@ -50,6 +50,17 @@ function identity(renewal: Renewal = "in-place") {
 }
 
 describe("the SDK's certificate files", () => {
+  it("cause one warning when the loaded certificate expires", () => {
+    const { clock, poll, warnings } = identity();
+    poll();
+    expect(warnings).toEqual([]);
+
+    clock.shiftMs = 2 * 86_400_000;
+    poll();
+
+    expect(warnings).toEqual([expect.stringMatching(/tls\.crt expired at/)]);
+  });
+
   it.each(["in-place", "rename", "symlink"] as const)(
     "are reloaded after a renewal by %s",
     (renewal) => {
