@@ -57,6 +57,12 @@ it("serves a first session from an awkward path, although Redis starts last", as
   const [, address = ""] = await edge.waitForLine(/listens: http ([\d.:]+)/);
   const headers = { "x-forwarded-method": "GET", cookie: `__Host-session=${token}` };
   await eventually(async () => (await fetch(`http://${address}/v1/auth/user`, { headers })).ok);
+  const logout = await fetch(`http://${address}/v1/logout/user`, {
+    method: "POST",
+    headers: { ...headers, "x-forwarded-method": "POST", "sec-fetch-site": "same-origin" },
+  });
+  expect(logout.status).toBe(204);
+  expect((await fetch(`http://${address}/v1/auth/user`, { headers })).status).toBe(401);
 
   const doctor = await runOperator(["doctor", "--json", ...env("authority-1")]);
   const findings = JSON.parse(doctor.stdout) as { level: string; check: string }[];
@@ -64,7 +70,7 @@ it("serves a first session from an awkward path, although Redis starts last", as
   expect(findings.filter(({ level, check }) => level !== "ok" && check !== "version")).toEqual([]);
 
   const denied = await runOperator(["sessions", "create", "a: $& b", "eve", ...env("orders")]);
-  expect(denied.stderr).toMatch(/^PERMISSION_DENIED CALLER_NOT_ALLOWED/);
+  expect(denied.stderr).toMatch(/^PERMISSION_DENIED CALLER_NOT_ALLOWED.*the caller orders lacks/);
 
   const password = readFileSync(join(directory, "secrets/redis-admin.password"), "utf8").trim();
   const admin = new Redis({ host: "127.0.0.1", port: redisPort, username: "admin", password });

@@ -1,6 +1,8 @@
 import { writeFileSync } from "node:fs";
 
+import { silentLog } from "#server/base/log.js";
 import { call, connect } from "#server/cli/operator/connection.js";
+import { startEdge } from "#server/edge/edge.js";
 import { createSessionClient } from "@coatcheck/client";
 import { ListSessionsRequest } from "@coatcheck/proto";
 import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -8,6 +10,7 @@ import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { createAuthority } from "../../fixtures/authority.js";
 import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
 import { RenewedFiles, TestCa } from "../../fixtures/certificates.js";
+import { ROOT } from "../../fixtures/child.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { createService } from "../../fixtures/services.js";
 import { runOperator } from "../support/operator.js";
@@ -93,6 +96,41 @@ describe("an expired client certificate", () => {
       expect(code).toBe(3);
     },
   );
+});
+
+it("logs an edge's expired client certificate as the cause of a 503, and the recovery", async () => {
+  const { target, files } = await start();
+  const { cert: certificateChain, key: privateKey } = ca.issue({ names: "DNS:login" });
+  const credentials = { rootCertificates: ca.cert, certificateChain, privateKey };
+  await using login = createService(target, { credentials });
+  const { token } = await login.create({ subject: "ada" });
+  const lines: Record<string, unknown>[] = [];
+  const edge = await startEdge({
+    configurationPath: `${ROOT}server/edge/edge.yaml`,
+    authority: { target, credentials: files.credentials, deadlineMs: 30_000 },
+    listen: { http: { host: "127.0.0.1", port: 0 } },
+    log: { ...silentLog, info: (line) => lines.push(line), warn: (line) => lines.push(line) },
+  });
+  onTestFinished(() => edge.close());
+  await eventually(() => lines.some(({ why }) => String(why).includes("tls.crt expired at")));
+  await eventually(() => lines.some(({ cause }) => cause === "client-certificate-refused"));
+
+  const { status } = await fetch(`http://${String(edge.addresses.http)}/v1/auth/user`, {
+    headers: { "x-forwarded-method": "GET", authorization: `Bearer ${token.reveal()}` },
+  });
+
+  expect(status).toBe(503);
+  expect(lines.find(({ rule }) => rule === "user")?.["why"]).toBe("client-certificate-refused");
+  files.renew(ca.issue({ names: "DNS:orders" }));
+  await eventually(() => lines.some(({ afterMs }) => typeof afterMs === "number"));
+});
+
+it.each(["stats", "watch"])("%s says that it used no TLS if the authority does", async (name) => {
+  const { target } = await start();
+
+  const { stderr } = await runOperator([`--target=${target}`, name]);
+
+  expect(stderr).toMatch(/used no TLS.*--env.*--ca/);
 });
 
 describe("an open connection", () => {

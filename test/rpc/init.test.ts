@@ -18,6 +18,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { createAuthority } from "../../fixtures/authority.js";
 import { freePort } from "../../fixtures/free-port.js";
 import { SessionApi } from "../../fixtures/session-api.js";
+import { manualBlock } from "../support/manual-blocks.js";
 import { type OperatorRun, runOperator } from "../support/operator.js";
 
 const folder = mkdtempSync(join(tmpdir(), "coatcheck-init-"));
@@ -44,7 +45,46 @@ describe("coatcheck init", () => {
 
   beforeAll(async () => {
     const hosts = ["--host", "Auth.Example.com", "--host", "::ffff:192.0.2.1"];
-    run = await runOperator(["init", directory, "--json", "--days", "7", ...hosts]);
+    const other = await createAuthority();
+    const ports = [
+      `--ports=${other.port}`,
+      `--health-ports=${await freePort()}`,
+      `--redis-port=${await freePort()}`,
+    ];
+    run = await runOperator(["init", directory, "--json", "--days", "7", ...hosts, ...ports]);
+    await other.close();
+  });
+
+  it("prints the command for the edge, and warns of a port in use", () => {
+    expect(JSON.parse(run.stdout)).toHaveProperty(
+      "edge_command",
+      expect.stringContaining(` edge ${directory}/edge.yaml --env ${directory}/edge.env`),
+    );
+    expect(run.stderr).toMatch(/^Port \d+ is in use\..* --ports\.\n$/);
+  });
+
+  it("writes a setup that the manual's openssl commands extend and renew", () => {
+    const copy = join(folder, "renewed");
+    const blocks = ["issue()", "issue billing", "issue authority"].map((text) =>
+      manualBlock("certificates.md", text),
+    );
+    inSetup("cp", "-r", ".", copy);
+
+    inSetup("sh", "-ec", [`cd "${copy}"`, ...blocks].join("\n"));
+
+    const inTwoMonths = String(Math.round(Date.now() / 1000) + 60 * 86_400);
+    const verify = ["verify", "-x509_strict", "-CAfile", `${copy}/certificates/ca.pem`];
+    for (const [name, ...checks] of [
+      ["billing", "-purpose=sslclient", "-verify_hostname=billing.coatcheck.test"],
+      ["login", "-purpose=sslclient", "-verify_hostname=login.coatcheck.test"],
+      ["authority", "-purpose=sslserver", "-verify_ip=::1"],
+    ]) {
+      const path = `${copy}/certificates/${String(name)}.pem`;
+      expect(inSetup("openssl", ...verify, "-attime", inTwoMonths, ...checks, path)).toContain(
+        "OK",
+      );
+    }
+    expect(inSetup("openssl", ...verify, "certificates/login.pem")).toContain("OK");
   });
 
   it("issues strictly valid certificates, each for one purpose", () => {
@@ -119,6 +159,30 @@ describe("coatcheck --env", () => {
     const fromOption = await runOperator(["--target", closed, "stats", "--env", path]);
 
     expect([fromFile.code, fromOption.code]).toEqual([0, 3]);
+  });
+
+  it("is refused by serve if the file has only a client's variables", async () => {
+    writeFileSync(path, "COATCHECK_TARGET=127.0.0.1:1\nCOATCHECK_CA=ca.pem\n");
+
+    const run = await runOperator(["serve", "--env", path], { COATCHECK_LISTEN: "127.0.0.1:0" });
+
+    expect(run.code).toBe(2);
+    expect(run.stderr).toContain("only the variables of a client");
+  });
+
+  it.each([
+    ["serve", "--env-file"],
+    ["serve", "--evn"],
+    ["doctor", "--env-file"],
+  ])("is suggested for %s %s", async (command, option) => {
+    writeFileSync(path, "");
+
+    const { code, stderr } = await runOperator([command, option, path], {
+      COATCHECK_LISTEN: "127.0.0.1:0",
+    });
+
+    expect(code).toBe(2);
+    expect(stderr).toMatch(/--env[ ?]/);
   });
 
   it("names a malformed line or a missing file, and shows no secret", async () => {

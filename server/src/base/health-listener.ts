@@ -12,9 +12,10 @@ const CONNECTIONS_MAX = 128;
 export async function startHealthListener(
   listen: ListenAddress,
   readiness: Readiness,
+  setting?: string,
 ): Promise<HttpListener> {
   return await startHttpListener(
-    { listen, purpose: "health checks", connectionsMax: CONNECTIONS_MAX },
+    { listen, setting, purpose: "health checks", connectionsMax: CONNECTIONS_MAX },
     (request, response) => {
       if (!answerHealth(request, response, readiness)) response.writeHead(404).end();
     },

@@ -27,6 +27,8 @@ export interface HttpListenerOptions {
   readonly listen: ListenAddress;
   /** What is served, phrased to follow "Cannot serve". */
   readonly purpose: string;
+  /** The variable or option that sets the address, for error messages. */
+  readonly setting?: string | undefined;
   /** The maximum number of open connections. A further one replaces the oldest idle connection. */
   readonly connectionsMax: number;
   /**
@@ -133,14 +135,18 @@ function createListener({ followCertificates }: HttpListenerOptions): {
   return { server, release };
 }
 
-async function listenOn(server: Server, { listen, purpose }: HttpListenerOptions): Promise<number> {
+async function listenOn(
+  server: Server,
+  { listen, purpose, setting }: HttpListenerOptions,
+): Promise<number> {
   return await new Promise<number>((resolve, reject) => {
     server.once("error", ({ code = "unknown error" }: NodeJS.ErrnoException) => {
       const why =
         code === "EADDRINUSE" ? "the port is already in use" : "binding the address failed";
+      const where = setting === undefined ? "" : ` in ${setting}`;
       reject(
         new Error(
-          `Cannot serve ${purpose} on ${formatAddress(listen)}: ${why} (${code}); choose another address`,
+          `Cannot serve ${purpose} on ${formatAddress(listen)}: ${why} (${code}); choose another address${where}`,
         ),
       );
     });

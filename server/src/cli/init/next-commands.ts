@@ -1,4 +1,4 @@
-import { existsSync, realpathSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { delimiter, isAbsolute, join, relative, sep } from "node:path";
 
 import { quoteForShell } from "../../base/shell-word.js";
@@ -11,6 +11,9 @@ export interface Invocation {
   readonly cwd: string;
   readonly env: NodeJS.ProcessEnv;
 }
+
+/** The size above which a program is not taken for a wrapper script. */
+const WRAPPER_BYTES_MAX = 4096;
 
 /** Returns the shell commands that start a setup and create a first session. */
 export function nextCommands(setup: SetupOptions, invocation: Invocation): readonly string[] {
@@ -29,6 +32,14 @@ export function nextCommands(setup: SetupOptions, invocation: Invocation): reado
   ];
 }
 
+/** Returns the shell command that starts the edge of a setup. */
+export function edgeCommand(setup: SetupOptions, invocation: Invocation): string {
+  const directory = shownDirectory(setup.directory, invocation);
+  const rules = quoteForShell(join(directory, "edge.yaml"));
+  const variables = quoteForShell(join(directory, "edge.env"));
+  return `${commandName(invocation)} edge ${rules} --env ${variables} &`;
+}
+
 /** Returns the words that run this same program from the user's shell. */
 function commandName({ script, env }: Invocation): string {
   if (script.endsWith(".ts")) return "npm run coatcheck --";
@@ -40,14 +51,27 @@ function commandName({ script, env }: Invocation): string {
   return isInProject ? "npx --no-install coatcheck" : `node ${quoteForShell(script)}`;
 }
 
-/** Skips node_modules/.bin, which a package manager adds to the PATH of this process only. */
+/** Under a package manager, skips node_modules/.bin, which is not on the PATH of the user's shell. */
 function isOnPath(script: string, env: NodeJS.ProcessEnv): boolean {
+  const isManaged = env["npm_config_user_agent"] !== undefined;
   const found = (env["PATH"] ?? "")
     .split(delimiter)
-    .filter((directory) => !directory.endsWith(`node_modules${sep}.bin`))
+    .filter((directory) => !isManaged || !directory.endsWith(`node_modules${sep}.bin`))
     .map((directory) => join(directory, "coatcheck"))
     .find((path) => existsSync(path));
-  return found !== undefined && realpathSync(found) === realpathSync(script);
+  return found !== undefined && runsScript(found, script);
+}
+
+/** True for a link to the script, and for a wrapper that names it, such as the one in the image. */
+function runsScript(program: string, script: string): boolean {
+  try {
+    if (realpathSync(program) === realpathSync(script)) return true;
+    const file = statSync(program);
+    const isSmall = file.isFile() && file.size <= WRAPPER_BYTES_MAX;
+    return isSmall && readFileSync(program, "utf8").includes(script);
+  } catch {
+    return false;
+  }
 }
 
 /** Returns a relative path if it is short and means the same in the user's shell. */

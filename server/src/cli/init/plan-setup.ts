@@ -29,7 +29,7 @@ interface Instance {
 const CALLERS = [
   { name: "login", roles: "issuer, validator, revoker", purpose: "Logs users in and out" },
   { name: "orders", roles: "validator", purpose: "An example of a service that checks sessions" },
-  { name: "edge", roles: "validator", purpose: "Checks sessions for a reverse proxy" },
+  { name: "edge", roles: "validator, revoker", purpose: "Checks and ends sessions for a proxy" },
   { name: "operator", roles: "admin, privacy", purpose: "The command line and the console" },
 ] as const;
 

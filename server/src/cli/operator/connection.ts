@@ -70,6 +70,7 @@ export interface Connection {
   readonly admin: AdminServiceClient;
   /** The authority's address, for error messages. */
   readonly target: string;
+  readonly isPlaintext: boolean;
   /** Carries the current service key, if there is one. */
   readonly metadata: Metadata;
   close(): void;
@@ -113,6 +114,7 @@ export function connect(options: ConnectionOptions, serviceKey = readServiceKey(
     sessions,
     admin,
     target,
+    isPlaintext: !usesTls(options),
     metadata,
     close: () => {
       for (const client of [sessions, admin]) client.close();
@@ -166,7 +168,7 @@ function onOwnGrpc<Class extends { service: ServiceDefinition; serviceName: stri
  * carries a retry delay is retried after that delay, within the original deadline.
  */
 export async function call<Request, Response>(
-  { metadata, target }: Pick<Connection, "metadata" | "target">,
+  { metadata, target, isPlaintext }: Pick<Connection, "metadata" | "target" | "isPlaintext">,
   method: UnaryMethod<Request, Response>,
   request: Request,
 ): Promise<Response> {
@@ -180,7 +182,7 @@ export async function call<Request, Response>(
     if (error === null) return response;
     const pauseMs = error.code === status.RESOURCE_EXHAUSTED ? retryAfterMs(error) : undefined;
     if (pauseMs === undefined || systemClock.wallMs() + pauseMs >= deadline) {
-      throw toCommandError(error, target);
+      throw toCommandError(error, target, isPlaintext);
     }
     await sleep(pauseMs);
   }
@@ -192,10 +194,18 @@ interface Answer<Response> {
 }
 
 /** Converts a failed call to a `CommandError` with its gRPC status, reason and message. */
-export function toCommandError(error: ServiceError, target: string): CommandError {
+export function toCommandError(
+  error: ServiceError,
+  target: string,
+  isPlaintext = false,
+): CommandError {
   const failure = connectionFailureOf(error.details);
   const { code, details } = error;
-  return failureToCommandError({ code, details, failure, reason: reasonOf(error) }, target);
+  return failureToCommandError(
+    { code, details, failure, reason: reasonOf(error) },
+    target,
+    isPlaintext,
+  );
 }
 
 /** The parts of a failed call that its message shows. */
@@ -206,16 +216,27 @@ interface CallFailure extends Pick<ServiceError, "code" | "details"> {
 }
 
 /** Creates the `CommandError` for the parts of a failed call. */
-export function failureToCommandError(parts: CallFailure, target: string): CommandError {
+export function failureToCommandError(
+  parts: CallFailure,
+  target: string,
+  isPlaintext: boolean,
+): CommandError {
   const { code, details, failure } = parts;
   const reason = failure ?? parts.reason;
   const label = reason === "" ? status[code] : `${status[code]} ${reason}`;
-  const advice = failure === "client-certificate-required" ? "; pass --cert and --key" : "";
+  const advice = adviceFor(failure, isPlaintext);
   const why =
     failure === undefined
       ? inOneLine(details)
       : `${describeConnectionFailure(failure, details)} (--target ${shownTarget(target)})${advice}`;
   return new CommandError(exitCodeOf(code), `${label}: ${why}`);
+}
+
+function adviceFor(failure: ConnectionFailure | undefined, isPlaintext: boolean): string {
+  if (failure === "client-certificate-required") return "; pass --cert and --key";
+  return isPlaintext && (failure === "connection-closed" || failure === "not-http2")
+    ? ". This command used no TLS. If the authority does, pass a caller's file with --env, or pass --ca"
+    : "";
 }
 
 /** Omits credentials, which a URL that was passed as the target by mistake can contain. */
@@ -252,16 +273,14 @@ function detailOf(error: ServiceError, type: string): Buffer | undefined {
  * connect to a non-loopback address without TLS and without `--plaintext`.
  */
 export function readSecurity(options: ConnectionOptions): Security {
-  const { ca, cert, key } = options;
+  const { cert, key } = options;
   if ((cert === undefined) !== (key === undefined)) {
     throw new CommandError(
       EXIT.usage,
-      `${cert === undefined ? "--key requires --cert" : "--cert requires --key"}. Pass both or neither.`,
+      `${cert === undefined ? "--key requires --cert" : "--cert requires --key"}. Pass both or neither. Their variables are COATCHECK_CERT and COATCHECK_CERT_KEY.`,
     );
   }
-  if (options.tls === true || ca !== undefined || cert !== undefined) {
-    return readTls(options);
-  }
+  if (usesTls(options)) return readTls(options);
   if (options.plaintext !== true && !hostsOf(options.target).every(isLoopback)) {
     throw new CommandError(
       EXIT.usage,
@@ -270,6 +289,10 @@ export function readSecurity(options: ConnectionOptions): Security {
     );
   }
   return "plaintext";
+}
+
+function usesTls({ tls, ca, cert }: ConnectionOptions): boolean {
+  return tls === true || ca !== undefined || cert !== undefined;
 }
 
 /** Returns the hosts of a gRPC target. An `ipv4:` or `ipv6:` target can list several. */

@@ -8,6 +8,17 @@ import { readInput } from "./input.js";
 
 const FILE_BYTES_MAX = 64 * 1024;
 
+/** The variables with which a command connects to an authority. */
+const CLIENT_VARIABLE = /^COATCHECK_(TARGET|CA|CERT|CERT_KEY|SERVICE_KEY|SERVICE_KEY_FILE)$/;
+
+/** A file that `--env` has loaded. */
+export interface LoadedFile {
+  /** The name for error messages. */
+  readonly name: string;
+  /** True if the file configures a client and has no variable for the authority. */
+  readonly isForClient: boolean;
+}
+
 /**
  * Returns the global option `--env`. Commander parses it before it reads the variables of other
  * options. It is not called `--env-file`, because Node looks for that in a script's arguments too.
@@ -16,9 +27,14 @@ export function environmentFileOption(): Option {
   return new Option(
     "--env <file>",
     "read variables from a file of NAME=value lines; they override the environment, and you can repeat this option",
-  ).argParser((path) => {
-    setVariables(readEnvironmentFile(path));
-    return path;
+  ).argParser((path, before: readonly LoadedFile[] | undefined) => {
+    // With Docker, --env takes NAME=value, so the argument may be a secret.
+    const name = nameOfSecretFile(path, "the file in --env");
+    const variables = readEnvironmentFile(path, name);
+    setVariables(variables);
+    const own = Object.keys(variables).filter((variable) => variable.startsWith("COATCHECK_"));
+    const isForClient = own.length > 0 && own.every((variable) => CLIENT_VARIABLE.test(variable));
+    return [...(before ?? []), { name, isForClient }];
   });
 }
 
@@ -26,9 +42,7 @@ export function environmentFileOption(): Option {
  * Reads the format that Docker and systemd share. Node's parser is not used, because it ends a
  * value at a `#` and skips malformed lines.
  */
-function readEnvironmentFile(path: string): Record<string, string> {
-  // With Docker, --env takes NAME=value, so the argument may be a secret.
-  const file = nameOfSecretFile(path, "the file in --env");
+function readEnvironmentFile(path: string, file: string): Record<string, string> {
   const lines = readInput(path, file, FILE_BYTES_MAX).split("\n");
   const pairs = lines.flatMap((line, index) => {
     if (/^\s*(#|$)/.test(line)) return [];

@@ -7,7 +7,8 @@ import { systemClock } from "../../base/clock.js";
 import { printable } from "../../base/printable.js";
 import { readLaunchVariables } from "../../configuration/environment/read-environment.js";
 import { tenantId } from "../../configuration/fields.js";
-import { nextCommands } from "../init/next-commands.js";
+import { busyPortWarnings } from "../init/busy-ports.js";
+import { edgeCommand, nextCommands } from "../init/next-commands.js";
 import { planSetup, type SetupOptions } from "../init/plan-setup.js";
 import { SetupError, writeSetup } from "../init/write-setup.js";
 import { CommandError, EXIT } from "./exit.js";
@@ -70,10 +71,17 @@ async function init(directory: string, flags: InitFlags, print: Printer): Promis
     throw error instanceof SetupError ? new CommandError(EXIT.failed, error.message) : error;
   }
   const [, script = ""] = process.argv;
-  const commands = nextCommands(setup, { script, cwd: process.cwd(), env: readLaunchVariables() });
+  const invocation = { script, cwd: process.cwd(), env: readLaunchVariables() };
+  const commands = nextCommands(setup, invocation);
+  const edge = edgeCommand(setup, invocation);
   const expiry = setup.expiresAt.toISOString();
   if (flags.json === true) {
-    print.one({ directory: setup.directory, certificates_expire_at: expiry, commands });
+    print.one({
+      directory: setup.directory,
+      certificates_expire_at: expiry,
+      commands,
+      edge_command: edge,
+    });
   }
   const lines = [
     `Wrote a setup with mutual TLS to ${setup.directory}`,
@@ -82,8 +90,13 @@ async function init(directory: string, flags: InitFlags, print: Printer): Promis
     "Start Redis and the authority, and create a first session:",
     "",
     ...commands.map((command) => `  ${command}`),
+    "",
+    "To check sessions for a reverse proxy, also start the edge:",
+    "",
+    `  ${edge}`,
   ];
   for (const line of lines) print.note(line);
+  for (const warning of await busyPortWarnings(setup)) process.stderr.write(`${warning}\n`);
 }
 
 function toSetup(given: string, flags: InitFlags): SetupOptions {

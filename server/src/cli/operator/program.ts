@@ -81,6 +81,12 @@ function writeError(text: string): void {
   process.stderr.write(redact(text).split("\n").map(printable).join("\n"));
 }
 
+/** Commander does not suggest `--env` for `--env-file`, its name in Docker and Node. */
+function writeUsageError(text: string): void {
+  const meansEnv = /^error: unknown option '--env[-_]?file\b/.test(text);
+  writeError(meansEnv ? `${text}(Did you mean --env?)\n` : text);
+}
+
 /** Creates the top-level command with the global options. */
 function createRoot(): Command {
   return new Command("coatcheck")
@@ -116,7 +122,7 @@ function createRoot(): Command {
     .addHelpText("after", paragraphs(SERVICE_KEY_HELP, EXIT_CODES))
     .configureHelp(HELP_FORMAT)
     .exitOverride()
-    .configureOutput({ outputError: writeError })
+    .configureOutput({ outputError: writeUsageError })
     .showHelpAfterError("(add --help for usage)");
 }
 

@@ -1,6 +1,8 @@
 import type { Command } from "commander";
 
 import { type VariableName, VARIABLES } from "../../configuration/environment/variables.js";
+import type { LoadedFile } from "./environment-file.js";
+import { CommandError, EXIT } from "./exit.js";
 import { paragraphs, variableList } from "./help.js";
 
 /** Adds `serve`, which runs an authority instance as `npm start` does and never returns. */
@@ -9,7 +11,9 @@ export function addServeCommand(program: Command): void {
     .command("serve")
     .description("run an authority instance, configured by environment variables")
     .showSuggestionAfterError(false)
-    .showHelpAfterError("(serve reads variables such as COATCHECK_LISTEN; --help lists them)")
+    .showHelpAfterError(
+      "(serve reads variables such as COATCHECK_LISTEN from the environment or from --env <file>; --help lists them)",
+    )
     .addHelpText("after", variableList(Object.keys(VARIABLES) as VariableName[]))
     .addHelpText(
       "after",
@@ -19,8 +23,20 @@ export function addServeCommand(program: Command): void {
       ),
     )
     .action(async () => {
+      refuseClientFile(program.opts<{ env?: readonly LoadedFile[] }>().env ?? []);
       await import("../../main.js");
       // The authority serves until a signal ends the process.
       await new Promise<never>(() => undefined);
     });
+}
+
+/** With a caller's file, the authority would start with its defaults: in memory, and open to all. */
+function refuseClientFile(files: readonly LoadedFile[]): void {
+  const file = files.find(({ isForClient }) => isForClient);
+  if (file === undefined) return;
+  throw new CommandError(
+    EXIT.usage,
+    `Cannot serve with ${file.name}: it has only the variables of a client. Pass the file of an ` +
+      "authority instance, such as the authority-1.env that init writes.",
+  );
 }

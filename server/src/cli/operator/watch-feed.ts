@@ -10,7 +10,7 @@ import {
 import { status } from "@grpc/grpc-js";
 
 import { sleep } from "../../base/sleep.js";
-import { failureToCommandError } from "./connection.js";
+import { failureToCommandError, type sdkOptions } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
 import { CheckpointFile } from "./watch-checkpoint.js";
@@ -49,9 +49,9 @@ export async function printEvents(
   let sessions: SessionClient | undefined;
   try {
     sessions = createClient(client);
-    await new Feed(client.target, options).run(sessions);
+    await new Feed(client, options).run(sessions);
   } catch (error) {
-    if (error instanceof SessionAuthorityError) throw describe(error, client.target);
+    if (error instanceof SessionAuthorityError) throw describe(error, client);
     if (!(error instanceof InvalidArgumentError)) throw error;
     throw new CommandError(EXIT.usage, usageOf(error, options));
   } finally {
@@ -79,15 +79,15 @@ function createClient(given: SessionClientOptions): SessionClient {
 
 /** Prints events, and saves the checkpoint of each once its line has left the process. */
 class Feed {
-  readonly #target: string;
+  readonly #authority: Authority;
   readonly #print: Printer;
   readonly #file: CheckpointFile | undefined;
   #checkpoint: string | undefined;
   #state: "new" | "open" | "lost" = "new";
   #left: number;
 
-  constructor(target: string, { print, limit, checkpointPath }: FeedOptions) {
-    this.#target = target;
+  constructor(authority: Authority, { print, limit, checkpointPath }: FeedOptions) {
+    this.#authority = authority;
     this.#print = print;
     this.#left = limit;
     this.#file = checkpointPath === undefined ? undefined : new CheckpointFile(checkpointPath);
@@ -147,7 +147,7 @@ class Feed {
   #onLost(error: SessionAuthorityError): void {
     if (this.#state === "new") throw error;
     if (this.#state === "lost") return;
-    const why = describe(error, this.#target).message;
+    const why = describe(error, this.#authority).message;
     this.#print.line({ kind: "disconnected", why }, `disconnected: ${why}; trying again`);
     this.#state = "lost";
   }
@@ -162,8 +162,11 @@ async function isOutputWritten(): Promise<boolean> {
   });
 }
 
+/** The options of the SDK client that an error message depends on. */
+type Authority = Pick<ReturnType<typeof sdkOptions>, "target" | "credentials">;
+
 /** Words an SDK error as the other commands word a failed call. */
-function describe(error: SessionAuthorityError, target: string): CommandError {
+function describe(error: SessionAuthorityError, { target, credentials }: Authority): CommandError {
   const { retryable, reason, connectionFailure, message } = error;
   return failureToCommandError(
     {
@@ -173,6 +176,7 @@ function describe(error: SessionAuthorityError, target: string): CommandError {
       details: message.replace(/^WatchRevocations \w+: /, ""),
     },
     target,
+    credentials === "plaintext",
   );
 }
 

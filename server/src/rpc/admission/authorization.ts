@@ -9,7 +9,7 @@ export function authorize(caller: Caller, path: string, request: unknown): void 
     throw notAllowed(
       row === undefined
         ? "No role may call this method; do not retry"
-        : `This method needs the role ${row.roles.join(" or ")}, which the caller lacks; ` +
+        : `This method needs the role ${row.roles.join(" or ")}, which the caller ${caller.name} lacks; ` +
             "grant it in the authority's configuration before retrying",
     );
   }

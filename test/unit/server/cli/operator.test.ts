@@ -156,7 +156,9 @@ describe("a usage error", () => {
     ["--key", "--cert"],
   ])("is reported for %s without %s", async (given, missing) => {
     expect(await runOperator([given, "some.pem", "stats"])).toBe(2);
-    expect(stderr).toBe(`${given} requires ${missing}. Pass both or neither.\n`);
+    expect(stderr).toBe(
+      `${given} requires ${missing}. Pass both or neither. Their variables are COATCHECK_CERT and COATCHECK_CERT_KEY.\n`,
+    );
   });
 
   it("quotes an invalid --limit of watch", async () => {

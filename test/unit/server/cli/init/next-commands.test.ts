@@ -14,6 +14,10 @@ for (const bin of [globalBin, projectBin]) {
   symlinkSync(script, join(bin, "coatcheck"));
 }
 
+const imageBin = join(folder, "image");
+mkdirSync(imageBin);
+writeFileSync(join(imageBin, "coatcheck"), `#!/bin/sh\nexec node ${script} "$@"\n`);
+
 afterAll(() => {
   rmSync(folder, { recursive: true });
 });
@@ -31,6 +35,9 @@ function under(manager: string): NodeJS.ProcessEnv {
 
 it.each<[string, Partial<Invocation>]>([
   ["coatcheck", { env: { PATH: globalBin } }],
+  ["coatcheck", { env: { PATH: projectBin } }],
+  ["coatcheck", { env: { PATH: imageBin } }],
+  ["node /other/coatcheck.js", { script: "/other/coatcheck.js", env: { PATH: imageBin } }],
   ["npx --no-install coatcheck", { env: under("npm") }],
   ["pnpm coatcheck", { env: under("pnpm") }],
   ["yarn coatcheck", { env: under("yarn") }],
