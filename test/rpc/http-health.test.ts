@@ -92,7 +92,7 @@ describe("the HTTP health endpoints", () => {
 
     expect(await get(authority.healthAddress, "/metrics")).toBe("404 ");
     await expect(createAuthority({ healthListen })).rejects.toThrow(
-      `Cannot serve health checks on ${authority.address}: the port is already in use`,
+      `Cannot serve health checks on ${authority.address}: the port is already in use (EADDRINUSE); choose another address in COATCHECK_HEALTH_LISTEN`,
     );
   });
 

@@ -470,7 +470,7 @@ describe("the metrics listener", () => {
     const port = Number((authority.metricsAddress ?? "").split(":")[1]);
 
     await expect(createAuthority({ metricsListen: { host: "127.0.0.1", port } })).rejects.toThrow(
-      `Cannot serve metrics on 127.0.0.1:${port}: the port is already in use (EADDRINUSE); choose another address`,
+      `Cannot serve metrics on 127.0.0.1:${port}: the port is already in use (EADDRINUSE); choose another address in COATCHECK_METRICS_LISTEN`,
     );
   });
 });

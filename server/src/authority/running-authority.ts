@@ -147,11 +147,15 @@ export class RunningAuthority implements Authority {
   async #serveHealth(): Promise<void> {
     const { healthListen } = this.#options;
     if (healthListen === undefined) return;
-    this.#healthListener = await startHealthListener(healthListen, () => {
-      if (this.#drained !== undefined || this.#closed !== undefined) return "draining";
-      if (!this.#hasStarted) return "starting";
-      return this.isReady ? undefined : "the store is unavailable";
-    });
+    this.#healthListener = await startHealthListener(
+      healthListen,
+      () => {
+        if (this.#drained !== undefined || this.#closed !== undefined) return "draining";
+        if (!this.#hasStarted) return "starting";
+        return this.isReady ? undefined : "the store is unavailable";
+      },
+      "COATCHECK_HEALTH_LISTEN",
+    );
   }
 
   async #listen(address: ListenAddress): Promise<void> {

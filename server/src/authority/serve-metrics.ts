@@ -25,6 +25,7 @@ export async function serveMetrics(
   return await startMetricsServer({
     metrics: createMetrics(createMetricsSource(parts)),
     listen,
+    setting: "COATCHECK_METRICS_LISTEN",
     log: parts.log,
     followCertificates:
       certificates !== undefined && isTls

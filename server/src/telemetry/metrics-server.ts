@@ -27,7 +27,10 @@ const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 const CONNECTIONS_MAX = 16;
 
 /** The options of a listener. */
-interface MetricsServerOptions extends Pick<HttpListenerOptions, "listen" | "followCertificates"> {
+interface MetricsServerOptions extends Pick<
+  HttpListenerOptions,
+  "listen" | "setting" | "followCertificates"
+> {
   readonly metrics: Metrics;
   readonly log: Log;
 }
@@ -37,10 +40,10 @@ export type MetricsServer = HttpListener;
 
 /** Starts the metrics listener. Rejects if it cannot bind the address. */
 export async function startMetricsServer(options: MetricsServerOptions): Promise<MetricsServer> {
-  const { metrics, listen, log, followCertificates } = options;
+  const { metrics, listen, setting, log, followCertificates } = options;
   const scrape = sharedScrape(metrics, log);
   const listener = await startHttpListener(
-    { listen, followCertificates, purpose: "metrics", connectionsMax: CONNECTIONS_MAX },
+    { listen, setting, followCertificates, purpose: "metrics", connectionsMax: CONNECTIONS_MAX },
     (request, response) => {
       answer(request, response, scrape);
     },

@@ -25,7 +25,7 @@ export async function getSession(
   if (includePrivate && !caller.roles.has("private-reader")) {
     throw new RpcError(
       "CALLER_NOT_ALLOWED",
-      "include_private needs the role private-reader, which the caller lacks; grant it in the " +
+      `include_private needs the role private-reader, which the caller ${caller.name} lacks; grant it in the ` +
         "authority's configuration before retrying",
     );
   }
