@@ -93,7 +93,8 @@ it("runs the systemd unit's command on the files of init, with the manual's perm
   const setup = `${image.root}/etc/coatcheck`;
   const [port, healthPort, redisPort] = [await freePort(), await freePort(), await freePort()];
   const ports = [`--ports=${port}`, `--health-ports=${healthPort}`, `--redis-port=${redisPort}`];
-  await outputOf(image.run(["coatcheck", "init", "/etc/coatcheck", ...ports], ["--user=0"]));
+  const init = image.run(["coatcheck", "init", "/etc/coatcheck", ...ports], ["--user=0"]);
+  expect(await outputOf(init)).toContain("\n  coatcheck serve --env /etc/coatcheck/");
   const page = readFileSync(`${ROOT}docs/operations/systemd.md`, "utf8");
   const [, permissions = ""] = /```sh\ncd \/etc\/coatcheck\n([^`]*)```/.exec(page) ?? [];
   execFileSync("sh", ["-ec", permissions.replaceAll(" coatcheck ", " 1000 ")], { cwd: setup });

@@ -11,6 +11,7 @@ import {
 } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { TestCa } from "../../fixtures/certificates.js";
 import { eventually } from "../../fixtures/eventually.js";
 import { backUp } from "../../fixtures/redis-backup.js";
 import { startRedisServer } from "../../fixtures/redis-server.js";
@@ -85,6 +86,23 @@ describe("the manual's values", () => {
       { intervalMs: 200 },
     );
   });
+});
+
+it("admits only the certificates of a separate proxy CA to the edge", async () => {
+  const proxyCa = new TestCa("proxies");
+  onTestFinished(proxyCa.remove.bind(proxyCa));
+  const { cluster } = await install({ "edge.proxyCaSecret.name": "proxy-ca" });
+  cluster.secrets.set("proxy-ca", { "ca.crt": proxyCa.cert });
+  const [, , edge] = await startPods(cluster);
+  const { token } = await (await connect(cluster)).create({ subject: "ada" });
+  const { cert, key } = proxyCa.issue({ names: "DNS:proxy" });
+
+  const { statusCode } = await check(edge, token.reveal(), { ca: cluster.ca.cert, cert, key });
+
+  expect(statusCode).toBe(200);
+  await expect(check(edge, token.reveal(), asProxy(cluster))).rejects.toThrow(
+    /unknown ca|socket hang up|ECONNRESET/,
+  );
 });
 
 it("repeats a lost revocation in a restore pod, from the journal of a removed instance", async () => {

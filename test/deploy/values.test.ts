@@ -126,6 +126,33 @@ it.each([
   });
 });
 
+it("scrapes the edge with a certificate from the proxy CA", async () => {
+  const values = {
+    "edge.proxyCaSecret.name": "proxy-ca",
+    "metrics.allowFrom": [{ podSelector: {} }],
+    "metrics.serviceMonitor.enabled": true,
+    "metrics.serviceMonitor.certificateSecretName": "main",
+  };
+  const path = "metrics.serviceMonitor.edgeCertificateSecretName";
+  const resources = await render({ ...values, [path]: "proxy" });
+
+  for (const [monitor, name] of [
+    ["coatcheck", "main"],
+    ["coatcheck-edge", "proxy"],
+  ] as const) {
+    expect(find(resources, "ServiceMonitor", monitor).spec.endpoints).toMatchObject([
+      {
+        tlsConfig: {
+          ca: { secret: { name: "main" } },
+          cert: { secret: { name } },
+          keySecret: { name },
+        },
+      },
+    ]);
+  }
+  await expect(render(values)).rejects.toThrow(path);
+});
+
 function workloads(resources: readonly Resource[]): Resource[] {
   return resources.filter(({ kind }) => ["StatefulSet", "Deployment"].includes(kind));
 }

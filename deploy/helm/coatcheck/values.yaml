@@ -92,6 +92,9 @@ edge:
     # proxy and the authority.
     secretName: ""
     extraDnsNames: []
+  # The CA certificates for verifying the proxy in the mode mutual. Use a CA that issues only to
+  # your proxies. Without this, every caller of the authority has a certificate that the edge accepts.
+  proxyCaSecret: { name: "", key: ca.crt }
   # The edge's service key. Required unless authority.tls.mode is mutual.
   serviceKeySecret: { name: "", key: key }
   # NetworkPolicy peers that may call the edge. Required: name your proxy.
@@ -123,6 +126,8 @@ metrics:
     # A Secret with tls.crt, tls.key and ca.crt, for Prometheus. Required in the TLS mode mutual.
     # The certificate does not have to name a caller.
     certificateSecretName: ""
+    # A Secret with tls.crt and tls.key from the CA in edge.proxyCaSecret, if that is set.
+    edgeCertificateSecretName: ""
     # The labels by which your Prometheus selects ServiceMonitors.
     labels: {}
     interval: 15s

@@ -94,6 +94,7 @@ $files maps each path in the volume to the name and key of a Secret.
 {{- $_ := set $files "ca.crt" (ternary $.Values.caSecret (dict "name" $secret "key" "ca.crt") (ne $.Values.caSecret.name "")) -}}
 {{- end -}}
 {{- if eq $component "edge" -}}
+{{- $_ := set $files "proxy-ca.crt" $values.proxyCaSecret -}}
 {{- $_ := set $files "service-key" $values.serviceKeySecret -}}
 {{- else -}}
 {{- $redis := $.Values.redis -}}

@@ -40,7 +40,7 @@ spec:
             - --tls-key=/etc/coatcheck/files/tls.key
             {{- end }}
             {{- if eq $edge.tls.mode "mutual" }}
-            - --tls-client-ca=/etc/coatcheck/files/ca.crt
+            - --tls-client-ca=/etc/coatcheck/files/{{ if $edge.proxyCaSecret.name }}proxy-{{ end }}ca.crt
             {{- end }}
             - --target={{ include "coatcheck.target" . }}
             {{- if eq .Values.authority.tls.mode "dangerous-plaintext" }}

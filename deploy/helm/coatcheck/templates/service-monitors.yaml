@@ -21,6 +21,9 @@ spec:
         serverName: {{ ternary (include "coatcheck.host" $this) (include "coatcheck.headlessHost" $) (eq $component "edge") }}
         ca:
           secret: {{ ternary (toJson $.Values.caSecret) (printf "{ name: %s, key: ca.crt }" $secret) (ne $.Values.caSecret.name "") }}
+        {{- if and (eq $component "edge") $.Values.edge.proxyCaSecret.name }}
+        {{- $secret = quote $monitor.edgeCertificateSecretName }}
+        {{- end }}
         cert:
           secret: { name: {{ $secret }}, key: tls.crt }
         keySecret: { name: {{ $secret }}, key: tls.key }

@@ -47,6 +47,12 @@ because a schema error would print it, with any password in it.
 {{- if not (and $edge.config.tenant $edge.config.rules) -}}
 {{- $errors = append $errors "edge.config.tenant and edge.config.rules are required" -}}
 {{- end -}}
+{{- if and $edge.proxyCaSecret.name (ne $edge.tls.mode "mutual") -}}
+{{- $errors = append $errors "edge.proxyCaSecret has no effect unless edge.tls.mode is mutual" -}}
+{{- end -}}
+{{- if and $edge.proxyCaSecret.name .Values.metrics.serviceMonitor.enabled (not .Values.metrics.serviceMonitor.edgeCertificateSecretName) -}}
+{{- $errors = append $errors "Prometheus needs a certificate from the proxy CA: set metrics.serviceMonitor.edgeCertificateSecretName" -}}
+{{- end -}}
 {{- if and .Values.networkPolicy.enabled (not $edge.allowFrom) -}}
 {{- $errors = append $errors "edge.allowFrom must select your proxy, or the network policy blocks it" -}}
 {{- end -}}
