@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import type { RequestListener } from "node:http";
 
+import type { TlsFiles } from "#server/transport/certificate-files.js";
 import { onTestFinished } from "vitest";
 
 import { ROOT } from "../../fixtures/child.js";
@@ -23,6 +24,8 @@ export interface Deployment extends World {
 interface DeploymentOptions {
   /** The keys of the edge's file. */
   readonly keys?: object;
+  /** The certificates of the edge's listeners. */
+  readonly tls?: TlsFiles;
   /** Changes the proxy's sample file. */
   readonly edit?: (sample: string) => string;
   /** By default, the service responds with the request's headers. */
@@ -31,11 +34,11 @@ interface DeploymentOptions {
 
 export async function deploy(
   name: ProxyName,
-  { keys, edit = String, service = echo }: DeploymentOptions,
+  { keys, tls, edit = String, service = echo }: DeploymentOptions,
 ): Promise<Deployment> {
   const any = { host: "127.0.0.1", port: 0 };
   const listen = { http: any, grpc: any, metrics: any };
-  const world = await startWorld({ rules: RULES, ...keys }, { listen });
+  const world = await startWorld({ rules: RULES, ...keys }, { listen, tls });
   const { http = "", grpc = "" } = world.edge.addresses;
   function defer(cleanUp: () => unknown): void {
     onTestFinished(async () => {
