@@ -10,7 +10,7 @@ import {
 import { status } from "@grpc/grpc-js";
 
 import { sleep } from "../../base/sleep.js";
-import { failureToCommandError, type sdkOptions } from "./connection.js";
+import { failureToCommandError } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
 import { CheckpointFile } from "./watch-checkpoint.js";
@@ -163,7 +163,7 @@ async function isOutputWritten(): Promise<boolean> {
 }
 
 /** The options of the SDK client that an error message depends on. */
-type Authority = Pick<ReturnType<typeof sdkOptions>, "target" | "credentials">;
+type Authority = Pick<SessionClientOptions, "target" | "credentials">;
 
 /** Words an SDK error as the other commands word a failed call. */
 function describe(error: SessionAuthorityError, { target, credentials }: Authority): CommandError {
