@@ -48,7 +48,8 @@ COPY server/LICENSE ./
 
 WORKDIR /coatcheck/server
 # The flag stops SIGUSR1 from opening a debugger before the server has installed its own handler.
-RUN printf '#!/bin/sh\nexec node --disable-sigusr1 %s "$@"\n' "$PWD/dist/cli/coatcheck.js" \
+# Without `--`, Node would take an --env-file among the arguments for its own option.
+RUN printf '#!/bin/sh\nexec node --disable-sigusr1 -- %s "$@"\n' "$PWD/dist/cli/coatcheck.js" \
   > /usr/local/bin/coatcheck && chmod 755 /usr/local/bin/coatcheck
 # A new volume for the revocation journal inherits the owner of its mount point.
 RUN install -d -o 1000 -g 1000 /var/lib/coatcheck
