@@ -1,11 +1,8 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import {
-  type Connection,
-  type ConnectionOptions,
-  readSecurity,
-} from "#server/cli/operator/connection.js";
+import { type Connection } from "#server/cli/operator/connection.js";
+import { type ConnectionOptions, readSecurity } from "#server/cli/operator/credentials.js";
 
 import { ROOT } from "../../fixtures/child.js";
 import { createSessions, newSubjects, type Seeded } from "../core/seed.js";

@@ -4,7 +4,8 @@ import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 
 import { systemClock } from "#server/base/clock.js";
-import { connect as connectTo, sdkOptions } from "#server/cli/operator/connection.js";
+import { connect as connectTo } from "#server/cli/operator/connection.js";
+import { sdkOptions } from "#server/cli/operator/credentials.js";
 import { RevocationFeed } from "#server/console/feed.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 

@@ -4,8 +4,8 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { subjectPartition } from "#server/session/partition.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { AGEING_MARGIN_MS } from "#server/store/reaping.js";
+import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Device, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { expect, inject, it, onTestFinished } from "vitest";

@@ -3,7 +3,8 @@ import { once } from "node:events";
 import { type Command, InvalidArgumentError } from "commander";
 
 import type { ConsoleOptions } from "../../console/console.js";
-import { connect, type ConnectionOptions, readServiceKey, sdkOptions } from "./connection.js";
+import { connect } from "./connection.js";
+import { type ConnectionOptions, readServiceKey, sdkOptions } from "./credentials.js";
 import { CommandError, EXIT } from "./exit.js";
 import { untilStopped } from "./long-running.js";
 import type { Printer } from "./print.js";

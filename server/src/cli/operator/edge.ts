@@ -5,7 +5,7 @@ import { type Command, Option } from "commander";
 import type { ListenAddress } from "../../base/listen-address.js";
 import { ConfigurationFileError } from "../../configuration/read-file.js";
 import { CertificateError, type TlsFiles } from "../../transport/certificate-files.js";
-import { type ConnectionOptions, sdkOptions } from "./connection.js";
+import { type ConnectionOptions, sdkOptions } from "./credentials.js";
 import { CommandError, EXIT } from "./exit.js";
 import { listenArgument, untilStopped } from "./long-running.js";
 

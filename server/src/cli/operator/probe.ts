@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import type { ListenAddress } from "../../base/listen-address.js";
-import { type ConnectionOptions, readServiceKey, sdkOptions } from "./connection.js";
+import { type ConnectionOptions, readServiceKey, sdkOptions } from "./credentials.js";
 import { CommandError, EXIT } from "./exit.js";
 import { durationArgument } from "./incident.js";
 import { listenArgument, untilStopped } from "./long-running.js";

@@ -10,7 +10,7 @@ import {
 import { status } from "@grpc/grpc-js";
 
 import { sleep } from "../../base/sleep.js";
-import { failureToCommandError } from "./connection.js";
+import { failureToCommandError } from "./call-error.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
 import { CheckpointFile } from "./watch-checkpoint.js";

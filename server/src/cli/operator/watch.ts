@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 
 import { RENEWAL_LOGGER } from "../../base/renewal.js";
-import { type ConnectionOptions, sdkOptions } from "./connection.js";
+import { type ConnectionOptions, sdkOptions } from "./credentials.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Printer } from "./print.js";
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { toCommandError } from "#server/cli/operator/connection.js";
+import { toCommandError } from "#server/cli/operator/call-error.js";
 import { exitCodeOf } from "#server/cli/operator/exit.js";
 import { createPrinter } from "#server/cli/operator/print.js";
 import { runOperator } from "#server/cli/operator/program.js";
