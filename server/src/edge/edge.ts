@@ -179,8 +179,9 @@ function cannotListen(protocol: Protocol, { host, port }: ListenAddress): string
 
 /** Loads the YAML file. Each reload builds a new gate, and all gates share one SDK client. */
 function followFile(options: EdgeOptions): LiveFile<Gated & { sessions: SessionClient }> {
-  const { configurationPath: path, authority, log, clock = systemClock } = options;
-  const shared = { clock, logger: loggerOf(log) };
+  const { configurationPath: path, authority, log, clock } = options;
+  // Not `systemClock`: its timers would let the process exit while the SDK retries a last report.
+  const shared = { ...(clock && { clock }), logger: loggerOf(log) };
   return new LiveFile({
     path,
     log,
