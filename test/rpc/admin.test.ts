@@ -1,6 +1,8 @@
 import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Authority } from "#server/authority/create-authority.js";
+import { ceilMillis } from "#server/codec/convert.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
   type AuditEvent,
@@ -399,11 +401,9 @@ describe("SetIncidentMode", () => {
     const service = createService(authority.address, { tenantId, clientName: "incident" });
     await warm(service, token);
 
-    await setIncident({ lasts, stopCaching: true });
-    await eventually(async () => {
-      const answer = await service.validate(token);
-      return answer.kind === "valid" && answer.source === "authority";
-    });
+    // One cache miss would not prove that the SDK knows the mode, because a late Sync causes one too.
+    const { effectiveWithin } = await setIncident({ lasts, stopCaching: true });
+    await sleep(effectiveWithin ? ceilMillis(effectiveWithin) : 0);
     const { cacheable } = await api.validate(token, { tenantId });
     const asked = await api.validCount();
     expect(await say(service, token)).toBe("valid");
