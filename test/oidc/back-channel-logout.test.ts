@@ -124,6 +124,7 @@ describe("a valid logout token", () => {
     ["several audiences", { aud: ["other", CLIENT.id] }, {}],
     ["the generic type", {}, { typ: "JWT" }],
     ["no type", {}, { typ: undefined }],
+    ["Ory Hydra's claims", { exp: undefined, sub: undefined, aud: [CLIENT.id] }, { typ: "JWT" }],
   ])("with %s ends the session", async (_, change, header) => {
     const response = await handler().fetch(post(await sign(change, header)));
 
@@ -144,6 +145,45 @@ describe("a valid logout token", () => {
   });
 });
 
+describe("the time of a logout token", () => {
+  it.each([
+    ["without exp may be four minutes ago", 240, { exp: undefined }],
+    ["with exp may be ten minutes ago", 600, {}],
+  ])("%s", async (_, ageS, change) => {
+    const iat = idToken.iat - ageS;
+    const older = await logIn({ ...idToken, iat });
+
+    await handler().fetch(post(await sign({ ...change, iat })));
+
+    expect(await kindOf(older)).toBe("invalid");
+  });
+
+  // Zitadel sends sid and sub, and backdates iat by a second.
+  it.each<[string, number, boolean, Claims, Claims]>([
+    ["sid and sub", 1, true, {}, {}],
+    ["sid and sub", 2, true, {}, {}],
+    ["sid and sub", 3, false, {}, {}],
+    ["sid", 2, true, { sub: undefined }, {}],
+    ["sub", 1, false, { sid: undefined }, {}],
+    ["sub, for a login without sid", 1, false, { sid: undefined }, { sid: undefined }],
+    ["sid and sub, for a login without sid", 0, true, {}, { sid: undefined }],
+    ["sid and sub, for a login without sid", 1, false, {}, { sid: undefined }],
+    ["sid and sub, for a login with another sid", 0, false, {}, { sid: "another" }],
+  ])("with %s covers a login %i s later: %s", async (_, laterS, isCovered, change, ofLogin) => {
+    const claims = { ...idToken, ...ofLogin, iat: idToken.iat + laterS };
+    const [logout, logoutToken, before] = [handler(), await sign(change), await logIn(claims)];
+
+    expect((await logout.fetch(post(logoutToken))).status).toBe(200);
+    const inProgress = await logIn(claims).catch((error: unknown) => error as { reason: string });
+    expect((await logout.fetch(post(logoutToken))).status).toBe(200);
+
+    expect([
+      await kindOf(before),
+      typeof inProgress === "string" ? await kindOf(inProgress) : inProgress.reason,
+    ]).toEqual(isCovered ? ["invalid", "provider-logged-out"] : ["valid", "valid"]);
+  });
+});
+
 describe("an invalid logout token", () => {
   it.each<[string, () => Promise<string> | string, RegExp]>([
     ["another key's signature", () => sign({}, {}, OTHER_KEY), /not signed with/],
@@ -155,7 +195,9 @@ describe("an invalid logout token", () => {
     ["another audience", () => sign({ aud: "blog" }), /aud claim/],
     ["no iat", () => sign({ iat: undefined }), /iat claim is missing/],
     ["a future iat", () => sign({ iat: idToken.iat + 3_600 }), /iat claim/],
-    ["no exp", () => sign({ exp: undefined }), /exp claim is missing/],
+    ["no exp and an old iat", () => sign({ exp: undefined, iat: idToken.iat - 291 }), /five min/],
+    ["no exp and a future iat", () => sign({ exp: undefined, iat: idToken.iat + 3_600 }), /iat/],
+    ["an exp that is no number", () => sign({ exp: null }), /exp claim/],
     ["a past exp", () => sign({ exp: idToken.iat - 3_600 }), /expired/],
     ["no jti", () => sign({ jti: undefined }), /jti claim is missing/],
     ["the claims of an ID token", () => sign({ events: undefined }, { typ: "JWT" }), /events/],
@@ -234,6 +276,17 @@ describe("the logout handler", () => {
 
     expect([response.status, response.headers.get("cache-control")]).toEqual([503, "no-store"]);
     expect(logged).toMatchObject([{ kind: "unavailable" }]);
+  });
+
+  it("reports a refusal without a logger, and quotes nothing from the token", async () => {
+    const warning = once(process, "warning");
+
+    await handler({ logger: undefined }).fetch(post(await sign({ iss: "forged\n\u001b[2J" })));
+
+    expect(String(await warning)).toBe(
+      "Warning: Coatcheck: could not apply an OpenID Connect back-channel logout: " +
+        "the iss claim is not acceptable",
+    );
   });
 
   it("survives a sender that disconnects in the middle of its body", async () => {

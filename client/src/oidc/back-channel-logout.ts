@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
+import { systemClock } from "../base/clock.js";
 import { toSessionAuthorityError } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
 import { name, withMethods, within } from "../options/kinds.js";
@@ -8,6 +9,7 @@ import type { SessionClient } from "../session-client.js";
 import { type Failure, verifyLogoutToken } from "./logout-token.js";
 import { providerKeys } from "./provider-keys.js";
 import { readText } from "./read-text.js";
+import { refusalReporter } from "./refusal-reporter.js";
 
 /** The options of {@link backChannelLogout}. */
 export interface BackChannelLogoutOptions {
@@ -31,8 +33,8 @@ export interface BackChannelLogoutOptions {
    */
   readonly clockToleranceMs?: number;
   /**
-   * Receives a warning with the cause of each request that is not applied. Without a logger, each
-   * distinct cause of a 503 is emitted once as a process warning.
+   * Receives a warning with the cause of each request that is not applied. Without a logger, the
+   * cause is emitted as a process warning. Frequent repeats of a cause are reported as a count.
    */
   readonly logger?: Logger;
 }
@@ -102,7 +104,7 @@ export function backChannelLogout(
     clockToleranceMs: options.clockToleranceMs ?? 60_000,
     keys: providerKeys(options),
   };
-  const report = reporter(options.logger);
+  const report = refusalReporter(options.logger, systemClock);
 
   async function apply(token: string): Promise<Failure | undefined> {
     const verified = await verifyLogoutToken(token, expected);
@@ -166,18 +168,6 @@ function revocationFailure(thrown: unknown): Failure {
   }
   const hint = reason === "caller-not-allowed" ? "; this service needs the revoker role" : "";
   return { kind: "unavailable", cause: `the revocation failed (${reason})${hint}` };
-}
-
-function reporter(logger: Logger | undefined): (failure: Failure) => void {
-  // The causes are built from fixed words and error codes, so this set stays small.
-  const warned = new Set<string>();
-  const message = "could not apply an OpenID Connect back-channel logout";
-  return ({ kind, cause }) => {
-    logger?.warn(message, { kind, cause });
-    if (logger !== undefined || kind === "invalid" || warned.has(cause)) return;
-    warned.add(cause);
-    process.emitWarning(`Coatcheck: ${message}: ${cause}`);
-  };
 }
 
 function replyTo(failure: Failure | undefined): Reply {

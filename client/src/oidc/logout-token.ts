@@ -1,5 +1,6 @@
 import { errors, type JWTPayload, jwtVerify, type JWTVerifyGetKey } from "jose";
 
+import { systemClock } from "../base/clock.js";
 import type { ProviderLogin } from "../base/session.js";
 import { isPlainObject } from "../options/kinds.js";
 import { KeysUnavailableError } from "./provider-keys.js";
@@ -11,6 +12,9 @@ const TYPES = /^(?:application\/)?(?:logout\+)?jwt$/i;
 
 /** The `exp` claim normally decides. Setting this makes jose also reject an `iat` in the future. */
 const TOKEN_AGE_MAX_S = 86_400;
+
+/** The age limit of a token without `exp`, such as Ory Hydra's. No clock tolerance is added. */
+const AGE_WITHOUT_EXP_MAX_S = 300;
 
 /** A logout that was not applied. `cause` is safe to log and to send to the provider. */
 export interface Failure {
@@ -36,7 +40,7 @@ export async function verifyLogoutToken(
     const { payload, protectedHeader } = await jwtVerify(token, keys, {
       issuer,
       audience: clientId,
-      requiredClaims: ["iat", "exp", "jti", "events"],
+      requiredClaims: ["iat", "jti", "events"],
       maxTokenAge: TOKEN_AGE_MAX_S,
       clockTolerance: clockToleranceMs / 1_000,
     });
@@ -52,10 +56,13 @@ export async function verifyLogoutToken(
 }
 
 function findProblem(claims: JWTPayload, type: unknown = "JWT"): string | undefined {
-  const { events, sub, sid, jti } = claims;
+  const { events, sub, sid, jti, exp, iat = 0 } = claims;
   if (typeof type !== "string" || !TYPES.test(type)) return "the typ header is not logout+jwt";
   if (!isPlainObject(events) || !isPlainObject(events[LOGOUT_EVENT])) {
     return "the events claim has no back-channel logout event";
+  }
+  if (exp === undefined && Math.floor(systemClock.wallMs() / 1_000) - iat > AGE_WITHOUT_EXP_MAX_S) {
+    return "the token has no exp claim and is more than five minutes old";
   }
   if ("nonce" in claims) return "a logout token must not have a nonce claim";
   if (sub === undefined && sid === undefined) return "the token has neither a sub nor a sid claim";

@@ -19,6 +19,21 @@ import type { RateLimits } from "../admission/rate-limits.js";
  *   sub-only      sub only                sub
  */
 
+/**
+ * How much later than a logout a login with the same `sid` may be dated and still end. Zitadel
+ * backdates its logout tokens by a second, and `iat` is rounded down. A match by `sub` gets no
+ * tolerance, because the user's next login has the same `sub`.
+ */
+const SID_TOLERANCE_MS = 2_000;
+
+type IndexKind = "sid" | "sub" | "sub-only";
+
+/** An index that a logout reads. */
+export interface LogoutIndex extends ProviderIndex {
+  /** The latest login that the logout ends. It also refuses such logins if they arrive later. */
+  readonly issuedAtMs: number;
+}
+
 /** The dependencies of provider logins and logouts. */
 export interface ProviderEnvironment {
   readonly store: SessionStore;
@@ -35,8 +50,12 @@ export function indexesOfLogin(tenantId: string, login: ProviderLogin): Provider
 }
 
 /** Returns the indexes whose sessions a logout ends. */
-export function indexesOfLogout(tenantId: string, logout: ProviderLogin): ProviderIndex[] {
-  return indexes(tenantId, logout, [logout.sessionId === "" ? "sub" : "sid", "sub-only"]);
+export function indexesOfLogout(tenantId: string, logout: ProviderLogin): LogoutIndex[] {
+  const kinds: readonly IndexKind[] = [logout.sessionId === "" ? "sub" : "sid", "sub-only"];
+  return kinds.flatMap((kind) => {
+    const issuedAtMs = issuedAtMsOf(logout) + (kind === "sid" ? SID_TOLERANCE_MS : 0);
+    return indexes(tenantId, logout, [kind]).map((index) => ({ ...index, issuedAtMs }));
+  });
 }
 
 /** Returns the `iat` claim in ms. The request rules require it. */
@@ -47,7 +66,7 @@ export function issuedAtMsOf({ issuedAt }: ProviderLogin): number {
 function indexes(
   tenantId: string,
   { issuer, clientId, subject, sessionId }: ProviderLogin,
-  kinds: readonly ("sid" | "sub" | "sub-only")[],
+  kinds: readonly IndexKind[],
 ): ProviderIndex[] {
   return kinds.flatMap((kind) => {
     const claim = kind === "sid" ? sessionId : subject;

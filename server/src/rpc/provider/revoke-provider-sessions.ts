@@ -9,12 +9,11 @@ import { toWireRevision } from "../../codec/convert.js";
 import { partitionOf } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { ProviderIndex } from "../../store/commands/index-provider.js";
 import type { CallContext } from "../calls/call-context.js";
 import { enforceRules } from "../rules/field-rules.js";
 import { causeOf } from "../wire/revocation-cause.js";
 import { LOGOUT_RULES } from "./logout-rules.js";
-import { indexesOfLogout, issuedAtMsOf, type ProviderEnvironment } from "./provider-index.js";
+import { indexesOfLogout, type LogoutIndex, type ProviderEnvironment } from "./provider-index.js";
 
 /** How long a logout refuses logins whose ID token was issued before it. */
 const LOGOUT_KEPT_MS = 3_600_000;
@@ -24,7 +23,6 @@ interface Logout {
   readonly environment: ProviderEnvironment;
   readonly request: RevokeProviderSessionsRequest;
   readonly context: CallContext;
-  readonly issuedAtMs: number;
   /** The revision of each matching session's revocation, by session id. */
   readonly revoked: Map<string, Revision>;
 }
@@ -42,7 +40,7 @@ export async function revokeProviderSessions(
   const { tenantId, logout: claims = ProviderLogin.create() } = request;
   const indexes = indexesOfLogout(tenantId, claims);
   const revoked = new Map<string, Revision>();
-  const logout = { environment, request, context, issuedAtMs: issuedAtMsOf(claims), revoked };
+  const logout = { environment, request, context, revoked };
   // A logout that matches nothing still takes memory, even if Redis is full.
   if (await matchesNothing(logout, indexes)) {
     await environment.rates.admitEmptyRevocation(context.callerKey);
@@ -54,20 +52,20 @@ export async function revokeProviderSessions(
 }
 
 async function matchesNothing(
-  { environment, issuedAtMs }: Logout,
-  indexes: readonly ProviderIndex[],
+  { environment }: Logout,
+  indexes: readonly LogoutIndex[],
 ): Promise<boolean> {
   const read = await Promise.allSettled(
     indexes.map((index) =>
-      environment.store.indexProvider({ ...index, step: "logout", issuedAtMs, keepMs: 0 }),
+      environment.store.indexProvider({ ...index, step: "logout", keepMs: 0 }),
     ),
   );
   return read.every((one) => one.status === "fulfilled" && one.value.sessionIds.length === 0);
 }
 
-async function applyTo(logout: Logout, index: ProviderIndex): Promise<void> {
+async function applyTo(logout: Logout, index: LogoutIndex): Promise<void> {
   const { store } = logout.environment;
-  const step = { step: "logout", issuedAtMs: logout.issuedAtMs, keepMs: LOGOUT_KEPT_MS } as const;
+  const step = { step: "logout", keepMs: LOGOUT_KEPT_MS } as const;
   const { sessionIds } = await store.indexProvider({ ...index, ...step });
   const gone: string[] = [];
   await completeAll(
