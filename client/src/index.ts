@@ -17,10 +17,12 @@ export type {
   CreateDetails,
   CreateOptions,
   DeviceOptions,
+  ExchangeOptions,
   GetOptions,
   ImportOptions,
   LifetimeOptions,
   ListOptions,
+  LookupOptions,
   RecoverOptions,
   RequestOptions,
   RevokeOptions,
@@ -40,12 +42,18 @@ export type {
   Recovery,
   Revocation,
   Rotation,
+  SessionLookup,
   SessionPage,
   SubjectRevocation,
   TenantRevocation,
   UpdatedSession,
 } from "./mutating/mutation-results.js";
-export type { OwnerCondition, SessionOwner } from "./mutating/owner.js";
+export type {
+  OwnerCondition,
+  SessionOwner,
+  SubjectLike,
+  WithSubjectLike,
+} from "./mutating/owner.js";
 export type { SessionClientOptions } from "./options/client-options.js";
 export type { ReadyOptions } from "./options/ready-options.js";
 export { createSessionClient, type SessionClient, type TenantSessions } from "./session-client.js";

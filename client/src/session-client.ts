@@ -7,9 +7,11 @@ import type { EndedSession } from "./following/ended-session.js";
 import type { Follow } from "./following/followers.js";
 import type {
   CreateOptions,
+  ExchangeOptions,
   GetOptions,
   ImportOptions,
   ListOptions,
+  LookupOptions,
   RecoverOptions,
   RequestOptions,
   RevokeOptions,
@@ -28,6 +30,7 @@ import type {
   Recovery,
   Revocation,
   Rotation,
+  SessionLookup,
   SessionPage,
   SubjectRevocation,
   TenantRevocation,
@@ -35,6 +38,7 @@ import type {
 } from "./mutating/mutation-results.js";
 import { Mutations } from "./mutating/mutations.js";
 import type { OwnCalls } from "./mutating/own-calls.js";
+import type { SubjectLike, WithSubjectLike } from "./mutating/owner.js";
 import { Revocations } from "./mutating/revocations.js";
 import { resolveOptions, type SessionClientOptions } from "./options/client-options.js";
 import { callable, name } from "./options/kinds.js";
@@ -64,6 +68,8 @@ import { ON_REVOKED, type OnRevokedOptions, type WatchOptions } from "./watching
  * methods.
  */
 export interface SessionClient extends AsyncDisposable {
+  /* eslint-disable @typescript-eslint/no-explicit-any -- `SubjectLike` explains the default of `Fake` */
+
   // `validate` and `status` have two overloads. A call uses the first with the default `IsCall`, so
   // the added members of its result are required. TypeScript checks a fake with `any` for `IsCall`,
   // so a fake may omit them. `ReturnType` and mock libraries use the second, which repeats the type
@@ -112,24 +118,45 @@ export interface SessionClient extends AsyncDisposable {
    * Reads a live or ended session from the authority, bypassing the cache. Rejects with
    * `session-not-found` if the session does not exist or belongs to another tenant or subject.
    */
-  get(sessionId: string, options?: GetOptions): Promise<Session>;
+  get<Fake extends true = any>(
+    sessionId: string,
+    options?: WithSubjectLike<GetOptions, Fake>,
+  ): Promise<Session>;
   /**
    * Reads a session's private attributes from the authority. They are never cached. Requires the
    * `private-reader` role.
    */
-  getPrivate(sessionId: string, options?: GetOptions): Promise<ReadonlyMap<string, string>>;
+  getPrivate<Fake extends true = any>(
+    sessionId: string,
+    options?: WithSubjectLike<GetOptions, Fake>,
+  ): Promise<ReadonlyMap<string, string>>;
   /**
    * Reads earlier versions of a session's attributes, newest first. The array is empty unless the
    * session's policy sets `history_versions`.
    */
-  history(sessionId: string, options?: GetOptions): Promise<readonly AttributeVersion[]>;
+  history<Fake extends true = any>(
+    sessionId: string,
+    options?: WithSubjectLike<GetOptions, Fake>,
+  ): Promise<readonly AttributeVersion[]>;
   /** Returns one page of a subject's live sessions, oldest first. It always calls the authority. */
-  list(subject: string, options?: ListOptions): Promise<SessionPage>;
+  list<Fake extends true = any>(
+    subject: SubjectLike<Fake>,
+    options?: ListOptions,
+  ): Promise<SessionPage>;
   /**
-   * Sets or removes attributes of a live session, and leaves its other attributes unchanged.
-   * Rejects with `session-not-live` if the session has ended. Requires the `issuer` role.
+   * Finds the live and ended sessions that were created with `label`, and the session that was
+   * imported with it as its foreign id. It always calls the authority, and does not count as
+   * activity. Rejects with `not-implemented` if the authority is too old to have labels.
    */
-  update(sessionId: string, options: WithMaps<UpdateOptions>): Promise<UpdatedSession>;
+  lookup(label: string, options?: LookupOptions): Promise<SessionLookup>;
+  /**
+   * Sets or removes attributes of a live session, or changes its idle timeout. Other attributes stay
+   * unchanged. Rejects with `session-not-live` if the session has ended. Requires the `issuer` role.
+   */
+  update<Fake extends true = any>(
+    sessionId: string,
+    options: WithSubjectLike<WithMaps<UpdateOptions>, Fake>,
+  ): Promise<UpdatedSession>;
   /**
    * Replaces a session's token with a new one. With `bindSubject`, it logs an anonymous session in.
    * If the token is not valid, the promise resolves with the kind `invalid` instead of rejecting.
@@ -152,7 +179,7 @@ export interface SessionClient extends AsyncDisposable {
    * session had in the store it was imported from. If the id cannot be exchanged, the promise
    * resolves with the kind `invalid` instead of rejecting. Requires the `issuer` role.
    */
-  exchange(foreignId: string, options?: RequestOptions): Promise<Exchange>;
+  exchange(foreignId: string, options?: ExchangeOptions): Promise<Exchange>;
   /**
    * Revokes an imported session by the id that it had in the store it was imported from. Call it
    * when a user logs out of that store during a migration.
@@ -163,13 +190,19 @@ export interface SessionClient extends AsyncDisposable {
    * clients do within the staleness bound. If there is no such session, `found` in the result is
    * `false`. Requires the `revoker` role.
    */
-  revoke(target: RevokeTarget, options?: RevokeOptions): Promise<Revocation>;
+  revoke<Fake extends true = any>(
+    target: RevokeTarget,
+    options?: WithSubjectLike<RevokeOptions, Fake>,
+  ): Promise<Revocation>;
   /**
    * Revokes a subject's sessions in the tenant: all of them, all but one (`exceptSessionId`), or
    * those of one device (`deviceId`). The subject can log in again immediately. Requires the
    * `revoker` role.
    */
-  revokeSubject(subject: string, options?: RevokeSubjectOptions): Promise<SubjectRevocation>;
+  revokeSubject<Fake extends true = any>(
+    subject: SubjectLike<Fake>,
+    options?: RevokeSubjectOptions,
+  ): Promise<SubjectRevocation>;
   /**
    * Applies a logout at an OpenID Connect provider. It revokes the sessions whose `provider` has the
    * same issuer, client id and `sessionId` (or `subject`, if either has no `sessionId`), and was
@@ -248,6 +281,7 @@ export interface SessionClient extends AsyncDisposable {
    * reason `closed`. It is safe to call more than once.
    */
   close(): Promise<void>;
+  /* eslint-enable @typescript-eslint/no-explicit-any */
 }
 
 /**
@@ -344,6 +378,10 @@ class AuthorityClient implements SessionClient {
     return await this.#open(async () => await this.#mutations.list(subject, options));
   }
 
+  async lookup(label: string, options: LookupOptions = {}): Promise<SessionLookup> {
+    return await this.#open(async () => await this.#mutations.lookup(label, options));
+  }
+
   async update(sessionId: string, options: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
     return await this.#open(async () => await this.#mutations.update(sessionId, options));
   }
@@ -363,7 +401,7 @@ class AuthorityClient implements SessionClient {
     return await this.#open(async () => await this.#mutations.importSession(foreignId, options));
   }
 
-  async exchange(foreignId: string, options: RequestOptions = {}): Promise<Exchange> {
+  async exchange(foreignId: string, options: ExchangeOptions = {}): Promise<Exchange> {
     return await this.#open(async () => await this.#mutations.exchange(foreignId, options));
   }
 

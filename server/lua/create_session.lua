@@ -11,7 +11,7 @@
 --          authentication; lib/audit.lua describes the audit values.
 --          `rare` is an object: device, device_max, device_action (absent: no limit per device);
 --          share (most sessions of the tenant in this partition, absent: any number);
---          claim (optional); recovers (absent: none): session, precondition;
+--          label (a digest, optional); claim (optional); recovers (absent: none): session, precondition;
 --          imported (absent: no): ticket, keep, unused (ms);
 --          progress (of the step before, absent in the first)
 -- ARGV[4]  facts
@@ -84,6 +84,7 @@ end
 -- @include lib/revoke.lua
 -- @include lib/request.lua
 -- @include lib/ticket.lua
+-- @include lib/label.lua
 -- @include lib/survey.lua
 -- @include lib/prescreen.lua
 -- @include lib/recovery.lua
@@ -121,6 +122,10 @@ local function write_session(created, absolute, issued)
     sent[#sent + 1] = 'private'
     sent[#sent + 1] = ARGV[5]
   end
+  if command.label then
+    sent[#sent + 1] = 'label'
+    sent[#sent + 1] = command.label
+  end
   audit({
     id = command.event, tenant = command.tenant_id, subject = command.subject_id,
     session = id, rev = revision,
@@ -129,7 +134,11 @@ local function write_session(created, absolute, issued)
     'subject', subject, 'issued', issued or revision, 'created', text(created), 'absolute', text(absolute),
     'last', text(s.last), 'version', version_text(1, s.facts), 'updated', text(now), 'tenant_id', command.tenant_id,
     'family', write_family(revision, command.token), 'facts', s.facts, unpack(sent, 26))
-  redis.call('PEXPIREAT', KEYS[2], text(kept_until + (has_archive() and ARCHIVE_GRACE_MS or 0)))
+  local expires_at = text(kept_until + (has_archive() and ARCHIVE_GRACE_MS or 0))
+  redis.call('PEXPIREAT', KEYS[2], expires_at)
+  if command.label then
+    add_label(s, command.label, expires_at)
+  end
   if subject ~= '' then
     redis.call('ZADD', index_key(subject), text(created), id)
   end
@@ -338,6 +347,15 @@ if recovered then
   sent[#sent + 1] = 'issued_first'
   sent[#sent + 1] = text(first_gen) .. '-' .. text(first_seq)
   command.auth = recovered.auth
+  local label, idle_max = unpack(redis.call('HMGET', recovered.key, 'label', 'idle_max'))
+  command.label = label
+  -- A session with an idle timeout of its own keeps it, and its ceiling. HSET takes the later value.
+  if idle_max then
+    command.idle = command.idle > 0 and math.min(command.idle, recovered.idle) or recovered.idle
+    for _, value in ipairs({ 'idle', text(command.idle), 'idle_max', idle_max }) do
+      sent[#sent + 1] = value
+    end
+  end
 end
 -- The new id before the dead ones leave: an index that is never empty keeps its cutoff.
 local s = write_session(created, absolute, issued)

@@ -15,7 +15,7 @@
 
 -- luacheck: read globals require_head require_same_run prefix load_session cutoff_fields judge
 -- luacheck: read globals settle unqueue unindex counted_member deadlines_member
--- luacheck: read globals archive_key skip_archive
+-- luacheck: read globals archive_key skip_archive remove_label
 
 -- @include lib/base.lua
 
@@ -29,6 +29,7 @@ local command = cjson.decode(ARGV[3]) -- luacheck: ignore 211
 -- @include lib/room.lua
 -- @include lib/archive.lua
 -- @include lib/end.lua
+-- @include lib/label.lua
 
 local s = load_session(KEYS[2])
 require_head(s and cutoff_fields(s) or {})
@@ -48,6 +49,7 @@ redis.call('HDEL', archive_key .. ':r', id)
 if not s then
   return { 'ABSENT' }
 end
+remove_label(s)
 redis.call('DEL', s.key)
 -- The first release leaves the counted member in the queue when it ends a session.
 unqueue(counted_member(s), s.tenant, s)

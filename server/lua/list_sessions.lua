@@ -3,10 +3,11 @@
 -- nothing.
 --
 -- KEYS[1]  head
--- KEYS[2]  index of the subject
+-- KEYS[2]  index of the subject, or of a label
 -- ARGV[1]  most ids to look at
 -- ARGV[2]  id to go on after, or empty
 -- ARGV[3]  its creation, in ms
+-- ARGV[4]  present to list ended sessions too
 --
 -- Returns a list: the id and the creation to go on after, both empty on the last
 -- page, then for each session its id and its packed record.
@@ -27,9 +28,10 @@ end
 local last = more and entries[#entries] or nil
 local reply = { last and last.id or '', last and text(last.at) or '' }
 for position, s in ipairs(load_sessions(ids)) do
-  if s and not judge(s) then
+  local e = s and judge(s)
+  if s and (ARGV[4] or not e) then
     reply[#reply + 1] = ids[position]
-    reply[#reply + 1] = pack_record(s, nil)
+    reply[#reply + 1] = pack_record(s, e)
   end
 end
 return reply

@@ -28,6 +28,7 @@ local command = cjson.decode(ARGV[1])
 -- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/recovery.lua
+-- @include lib/label.lua
 -- @include lib/trail.lua
 -- @include lib/legacy_trail.lua
 -- @include lib/audit.lua
@@ -60,6 +61,7 @@ local function reap(s, member)
     redis.call('ZADD', queue, text(until_ms), deadlines_member(s))
     return
   end
+  remove_label(s)
   redis.call('DEL', s.key)
   redis.call('HINCRBY', head_key, 'reaped', 1)
   unqueue(deadlines_member(s))

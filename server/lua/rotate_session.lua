@@ -5,7 +5,8 @@
 -- KEYS[2]  session
 -- ARGV[1…2]  as lib/log.lua says
 -- ARGV[3]  JSON: partition, request, arguments, event; id, presented, trigger,
---          successor, nonce, recovery; precondition (absent: none); and where facts are
+--          successor, nonce, recovery; harmless (true: reuse is refused like a late duplicate);
+--          precondition (absent: none); and where facts are
 --          raised: version (expected), aal, amr, auth (the ms since the authentication,
 --          absent: as it was)
 -- ARGV[4]  the new facts, where facts are raised
@@ -92,7 +93,7 @@ if e then
   return refuse(e.outcome, e)
 end
 local decision = decide_rotation(kind, ended_at, command.trigger)
-if decision == 'late-duplicate' then
+if decision == 'late-duplicate' or (decision == 'reuse' and command.harmless) then
   return refuse('rotated')
 end
 if decision == 'reuse' then

@@ -1,11 +1,12 @@
 #!lua
--- update_session: replaces the facts of a live session under a version check.
+-- update_session: replaces the facts or the idle timeout of a live session under a version check.
 --
 -- KEYS[1]  head
 -- KEYS[2]  session
 -- ARGV[1…2]  as lib/log.lua says
 -- ARGV[3]  JSON: partition, request, arguments, event; precondition (absent: none),
---          version (expected), invalidate, history (the earlier versions to keep)
+--          version (expected), invalidate, history (the earlier versions to keep), idle (the
+--          new idle timeout in ms; absent to leave it)
 -- ARGV[4]  the new facts; absent where nothing changes
 -- ARGV[5]  the new private attributes; empty to delete them, absent to leave them
 --
@@ -30,6 +31,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/session.lua
 -- @include lib/version.lua
 -- @include lib/precondition.lua
+-- @include lib/end.lua
 -- @include lib/changed.lua
 -- @include lib/request.lua
 
@@ -48,6 +50,20 @@ local function keep_history(s, most)
   end
   local entry = struct.pack('<ddI4', s.version, s.updated, #s.facts) .. s.facts
   redis.call('HSET', s.key, 'history', entry .. string.sub(earlier, 1, bytes))
+end
+
+-- Sets the idle timeout within the session's ceiling, and restarts it. Returns true if it is shorter
+-- than before. `idle_max` is the ceiling. Its value 0 marks a changed timeout without a ceiling.
+local function set_idle(s, wanted)
+  local ceiling = tonumber(redis.call('HGET', s.key, 'idle_max') or 0)
+  local idle = ceiling > 0 and math.min(wanted, ceiling) or wanted
+  local is_shorter = s.idle == 0 or idle < s.idle
+  s.idle, s.last = idle, now
+  redis.call('HSET', s.key, 'idle', text(idle), 'idle_max', text(ceiling), 'last', text(now))
+  -- The first release queued a session under the shorter name.
+  local due = text(next_deadline(s))
+  redis.call('ZADD', prefix .. 'x', 'XX', due, counted_member(s), due, deadlines_member(s))
+  return is_shorter
 end
 
 local s = load_session(KEYS[2])
@@ -73,16 +89,20 @@ end
 if s.version ~= command.version then
   return { 'CONFLICT', text(s.version) }
 end
-if not ARGV[4] then
+if not (ARGV[4] or command.idle) then
   return { 'UPDATED', place(), pack_record(s, nil) }
 end
 local revision = place()
-if command.invalidate then
+local is_shorter = command.idle and set_idle(s, command.idle)
+if command.invalidate or is_shorter then
   revision = append_changed(s, command.event, nil)
 end
 audit_session(s, { id = command.event, rev = revision })
-keep_history(s, command.history)
-s.facts, s.version, s.updated = ARGV[4], s.version + 1, now
+if ARGV[4] then
+  keep_history(s, command.history)
+  s.facts, s.version = ARGV[4], s.version + 1
+end
+s.updated = now
 redis.call('HSET', s.key, 'facts', s.facts, 'version', version_text(s.version, s.facts), 'updated', text(now))
 if ARGV[5] == '' then
   redis.call('HDEL', s.key, 'private')

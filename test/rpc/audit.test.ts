@@ -64,6 +64,7 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   reportRefusals: "refusals",
   getSession: "reads",
   listSessions: "reads",
+  lookupSessions: "reads",
   updateSession: async (api, tenantId) => {
     const { session } = await api.create({ tenantId });
     await api.update({ sessionId: session?.sessionId ?? "", set: new Map([["plan", "gold"]]) });

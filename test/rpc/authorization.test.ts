@@ -427,6 +427,7 @@ function expectNothing(method: MethodName, { code, reason, bytes }: Answer): voi
     case "validateSession":
     case "reportRefusals":
     case "listSessions":
+    case "lookupSessions":
     case "revokeSubjectSessions":
     case "revokeProviderSessions":
     case "revokeTenantSessions":
@@ -469,6 +470,7 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     touchSessions: TouchSessionsRequest.create({ items: [{ sessionId, tokenSha256 }] }),
     getSession: GetSessionRequest.create({ sessionId }),
     listSessions: ListSessionsRequest.create({ tenantId: tenant, subject }),
+    lookupSessions: { tenantId: tenant, clientId: "", label: subject },
     updateSession: UpdateSessionRequest.create({ sessionId, set: new Map([["a", "b"]]) }),
     rotateSession: RotateSessionRequest.create({ token, trigger: RotationTrigger.PERIODIC }),
     revokeSession: RevokeSessionRequest.create({

@@ -171,6 +171,11 @@ export interface Session {
    * timeout.
    */
   readonly idleExpiresAtMs: number | undefined;
+  /**
+   * The longest idle timeout that `update` can set, in milliseconds. It is absent if the session was
+   * created without `idleTimeoutMs`, or by an older authority. Only the policy limits it then.
+   */
+  readonly maxIdleTimeoutMs?: number;
   /** When the session expires regardless of activity. */
   readonly absoluteExpiresAtMs: number;
   /** When the session's data last changed. Activity does not count as a change. */

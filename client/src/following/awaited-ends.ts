@@ -123,6 +123,8 @@ export class AwaitedEnds {
     if (target.kind === "session") {
       const awaited = this.#sessions.get(target.sessionId);
       if (awaited !== undefined && kind === "revoked") this.#end(awaited, "revoked", endOf(event));
+      // An update may have shortened the idle timeout. A rotation moves no deadline.
+      else if (awaited !== undefined && event.trigger === undefined) this.#due.add(awaited);
       return;
     }
     const { hasEnded } = new Cutoffs(0, () => undefined).apply(event);

@@ -53,6 +53,12 @@ export interface AuthenticationFacts {
 export interface LifetimeOptions {
   /** The time without activity after which the session expires, from 1,000 ms to 400 days. */
   readonly idleTimeoutMs?: number;
+  /**
+   * The longest idle timeout that `update` can set later, from 1,000 ms to 400 days. If it is
+   * omitted or shorter than `idleTimeoutMs`, `idleTimeoutMs` is that limit. Without
+   * `idleTimeoutMs`, it is also the session's idle timeout.
+   */
+  readonly maxIdleTimeoutMs?: number;
   /** The time after which the session expires regardless of activity, from 1,000 ms to 400 days. */
   readonly absoluteTimeoutMs?: number;
   /**
@@ -76,7 +82,7 @@ export type WithMaps<Options> = {
   readonly [Key in keyof Options]: Key extends "attributes" | "set" ? Attributes : Options[Key];
 };
 
-/** The data of a new session. The session gets all of it, or the call fails. */
+/** The data of a new session. The session gets all of it except `label`, or the call fails. */
 export interface SessionData {
   /** The application's own keys and values. The session's policy limits their number and size. */
   readonly attributes?: Attributes;
@@ -90,13 +96,18 @@ export interface SessionData {
    * logout has already happened, the call fails with `provider-logged-out`.
    */
   readonly provider?: ProviderLogin;
+  /**
+   * Your own name for the session, 1 to 1,024 bytes, by which `lookup` finds it. It is not a
+   * credential and need not be unique. An older authority ignores it.
+   */
+  readonly label?: string;
 }
 
 /**
  * The options of `importSession`. They exclude the data that an older authority would ignore,
  * because the response to an import would not reveal that.
  */
-export type ImportOptions = Omit<CreateOptions, "privateAttributes" | "provider">;
+export type ImportOptions = Omit<CreateOptions, "privateAttributes" | "provider" | "label">;
 
 /** The properties of a new session, apart from its subject. */
 export interface CreateDetails
@@ -151,6 +162,23 @@ export interface ListOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The options of `lookup`. */
+export interface LookupOptions {
+  /** The client id that the sessions were created with. By default, they must have none. */
+  readonly clientId?: string | undefined;
+  /** Cancels the call, which then rejects with the reason `cancelled`. */
+  readonly signal?: AbortSignal;
+}
+
+/** The options of `exchange`. */
+export interface ExchangeOptions extends RequestOptions {
+  /**
+   * If `true`, an exchange that would revoke the session as token reuse has the outcome `rotated`
+   * and changes nothing. An older authority ignores it. Defaults to `false`.
+   */
+  readonly harmlessIfLate?: boolean;
+}
+
 /** The options of `get`, `getPrivate` and `history`. */
 export interface GetOptions extends OwnerCondition {
   /**
@@ -187,6 +215,12 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
   readonly setPrivate?: Attributes;
   /** The keys of the private attributes to remove. A key must not also be in `setPrivate`. */
   readonly removePrivate?: readonly string[];
+  /**
+   * The new idle timeout, from 1,000 ms to 400 days. It counts from now, and is reduced to the
+   * policy's idle timeout and the session's `maxIdleTimeoutMs`. The result has the timeout in
+   * effect. An explicit `undefined` is an error.
+   */
+  readonly idleTimeoutMs?: number;
   /**
    * Makes the update a compare-and-set: it fails with `version-conflict` unless the session has
    * this version. If you pass `undefined` explicitly, the version is not checked, and the client

@@ -27,8 +27,26 @@ export interface SessionPage {
   readonly nextPageToken: string | undefined;
 }
 
+/** The result of `lookup`. */
+export interface SessionLookup {
+  /** Up to 100 sessions whose records still exist, live ones first. */
+  readonly sessions: readonly Session[];
+  /**
+   * Whether a session was imported with the label as its foreign id, and either has the requested
+   * client id or no longer has a record.
+   */
+  readonly wasImported: boolean;
+  /** Whether `sessions` may lack a live session, because too many sessions share the label. */
+  readonly isTruncated: boolean;
+}
+
 /** The result of `update`. */
 export interface UpdatedSession {
+  /**
+   * The idle timeout now in effect, in milliseconds. It is absent if the call had no
+   * `idleTimeoutMs`, or if the authority is too old to change it.
+   */
+  readonly idleTimeoutMs?: number;
   /** The session after the update. */
   readonly session: Session;
   /**

@@ -1,6 +1,7 @@
 import type { ProviderLogin } from "../base/session.js";
 import type { TokenLike } from "../base/token.js";
 import {
+  bytes,
   flag,
   header,
   instant,
@@ -10,6 +11,7 @@ import {
   narrowing,
   oneOf,
   signal,
+  subjectLike,
   text,
   texts,
   textsByName,
@@ -23,9 +25,11 @@ import type {
   AuthenticationFacts,
   CreateDetails,
   DeviceOptions,
+  ExchangeOptions,
   GetOptions,
   LifetimeOptions,
   ListOptions,
+  LookupOptions,
   RecoverOptions,
   RequestOptions,
   RevocationOptions,
@@ -70,11 +74,12 @@ const AUTHENTICATION: Shape<AuthenticationFacts> = {
 
 const LIFETIME: Shape<LifetimeOptions> = {
   idleTimeoutMs: narrowing(within(1_000, TIMEOUT_MS_MAX, "ms")),
+  maxIdleTimeoutMs: narrowing(within(1_000, TIMEOUT_MS_MAX, "ms")),
   absoluteTimeoutMs: narrowing(within(1_000, TIMEOUT_MS_MAX, "ms")),
   notAfterMs: narrowing(instant),
 };
 
-const OWNER: Shape<OwnerCondition> = { subject: name, anonymous: narrowing(flag) };
+const OWNER: Shape<OwnerCondition> = { subject: subjectLike, anonymous: narrowing(flag) };
 
 const DEVICE: Shape<DeviceOptions> = {
   id: header,
@@ -89,11 +94,15 @@ export const providerClaims: Kind<ProviderLogin> = having<ProviderLogin>(
   { issuer: name, clientId: name, subject: name, sessionId: name, issuedAtMs: instant },
 );
 
+/** The validator for a label. */
+export const label: Kind<string> = bytes(1, 1_024);
+
 /** The validators for the data of a new session. */
 export const SESSION_DATA: Shape<SessionData> = {
   attributes: textsByName,
   privateAttributes: textsByName,
   provider: narrowing(providerClaims),
+  label,
 };
 
 /** The validators for the options of `revokeProviderSessions`. */
@@ -113,19 +122,21 @@ const REVOCATION: Shape<RevocationOptions> = {
 };
 
 /** The validators for the options of `importSession`. */
-export const IMPORT: Shape<OwnerCondition & Omit<CreateDetails, "privateAttributes" | "provider">> =
-  {
-    ...REQUEST,
-    ...AUTHENTICATION,
-    ...LIFETIME,
-    ...OWNER,
-    policy: text,
-    clientId: text,
-    device: nested(DEVICE),
-    origin: text,
-    attributes: textsByName,
-    actor: text,
-  };
+export const IMPORT: Shape<
+  OwnerCondition & Omit<CreateDetails, "privateAttributes" | "provider" | "label">
+> = {
+  ...REQUEST,
+  ...AUTHENTICATION,
+  ...LIFETIME,
+  ...OWNER,
+  subject: name,
+  policy: text,
+  clientId: text,
+  device: nested(DEVICE),
+  origin: text,
+  attributes: textsByName,
+  actor: text,
+};
 
 /** The validators for the options of `create`. */
 export const CREATE: Shape<OwnerCondition & CreateDetails> = { ...SESSION_DATA, ...IMPORT };
@@ -146,6 +157,9 @@ export const LIST: Shape<ListOptions> = {
   signal,
 };
 
+/** The validators for the options of `lookup`. */
+export const LOOKUP: Shape<LookupOptions> = { clientId: text, signal };
+
 /** The validators for the options of `update`. */
 export const UPDATE: Shape<UpdateOptions> = {
   ...REQUEST,
@@ -154,6 +168,7 @@ export const UPDATE: Shape<UpdateOptions> = {
   remove: texts(0, ATTRIBUTES_MAX),
   setPrivate: textsByName,
   removePrivate: texts(0, ATTRIBUTES_MAX),
+  idleTimeoutMs: LIFETIME.idleTimeoutMs,
   expectedVersion: whole(0, Number.MAX_SAFE_INTEGER),
   invalidateCaches: flag,
 };
@@ -177,8 +192,11 @@ export const RECOVER: Shape<RecoverOptions> = {
   restoreVersion: narrowing(whole(1, Number.MAX_SAFE_INTEGER)),
 };
 
-/** The validators for the options of `exchange` and `revokeImported`. */
+/** The validators for the options of `revokeImported`. */
 export const FOREIGN: Shape<RequestOptions> = { ...REQUEST };
+
+/** The validators for the options of `exchange`. */
+export const EXCHANGE: Shape<ExchangeOptions> = { ...REQUEST, harmlessIfLate: flag };
 
 /** The two ways to name the session for `revoke`. Exactly one must be used. */
 export const TARGET: Shape<{ sessionId?: string; token?: TokenLike }> = { sessionId: text, token };

@@ -1,7 +1,7 @@
 import { SessionAuthorityError } from "../base/errors.js";
 import type { AttributeVersion, ImportOutcome, Session } from "../base/session.js";
 import { recoverableIdOf, sessionIdOf, Token, type TokenLike } from "../base/token.js";
-import { readOptions } from "../options/read-options.js";
+import { readArgument, readOptions } from "../options/read-options.js";
 import { unsupported } from "../transport/custom-transport.js";
 import { hasExpectedOwner, sessionNotFound } from "../transport/owned-session.js";
 import type {
@@ -16,10 +16,12 @@ import type {
 import { afterCreate, afterRecover, afterRevokeImported, afterRotate } from "./cache-updates.js";
 import type {
   CreateOptions,
+  ExchangeOptions,
   GetOptions,
   ImportOptions,
   LifetimeOptions,
   ListOptions,
+  LookupOptions,
   RecoverOptions,
   RequestOptions,
   RotateOptions,
@@ -31,10 +33,22 @@ import type {
   Exchange,
   Recovery,
   Rotation,
+  SessionLookup,
   SessionPage,
   UpdatedSession,
 } from "./mutation-results.js";
-import { CREATE, FOREIGN, GET, IMPORT, LIST, RECOVER, UPDATE } from "./mutation-shapes.js";
+import {
+  CREATE,
+  EXCHANGE,
+  FOREIGN,
+  GET,
+  IMPORT,
+  label,
+  LIST,
+  LOOKUP,
+  RECOVER,
+  UPDATE,
+} from "./mutation-shapes.js";
 import type { OwnCalls } from "./own-calls.js";
 import { ownerToCreate } from "./owner.js";
 import {
@@ -116,6 +130,18 @@ export class Mutations {
     };
   }
 
+  async lookup(name: string, given: LookupOptions): Promise<SessionLookup> {
+    const call = {
+      tenantId: this.#calls.options.tenantId,
+      label: readArgument(name, "label", label),
+    };
+    const options = readOptions(given, LOOKUP);
+    const { clientId = "" } = options;
+    const { transport } = this.#calls;
+    if (transport.lookup === undefined) throw unsupported("lookup");
+    return await transport.lookup({ ...call, clientId }, this.#calls.callOptions(options));
+  }
+
   async update(id: string, given: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
     const options = readOptions(given, UPDATE);
     const sessionId = readSessionId(id);
@@ -130,6 +156,7 @@ export class Mutations {
         remove: options.remove ?? [],
         setPrivate,
         removePrivate,
+        idleTimeoutMs: options.idleTimeoutMs,
         expectedVersion: options.expectedVersion,
         invalidateCaches: options.invalidateCaches ?? false,
         requestId: this.#calls.requestId(options),
@@ -137,7 +164,7 @@ export class Mutations {
       this.#calls.callOptions(options),
     );
     const reply = await this.#calls.orUncertain(call, { kind: "uncertain", sessionId });
-    const { session, revision } = reply;
+    const { session, revision, idleTimeoutMs } = reply;
     this.#calls.apply([
       revision === undefined
         ? { kind: "uncertain", sessionId }
@@ -146,7 +173,7 @@ export class Mutations {
     if (setPrivate.size + removePrivate.length > 0 && reply.privateApplied !== true) {
       throw ignoredOption("private attributes", "only the other attributes were changed");
     }
-    return { session, revision };
+    return { session, revision, ...(idleTimeoutMs !== undefined && { idleTimeoutMs }) };
   }
 
   async rotate(token: TokenLike, given: RotateOptions): Promise<Rotation> {
@@ -223,8 +250,9 @@ export class Mutations {
     return { kind: "recovered", ...restored, ...createdSession({ ...reply, session }) };
   }
 
-  async exchange(id: string, given: RequestOptions): Promise<Exchange> {
-    const reply = await this.#calls.transport.exchange(...this.#foreignCall(id, given));
+  async exchange(id: string, given: ExchangeOptions): Promise<Exchange> {
+    const call = this.#foreignCall(readForeignId(id), readOptions(given, EXCHANGE));
+    const reply = await this.#calls.transport.exchange(...call);
     if (reply === undefined) return { kind: "invalid", outcome: "not-found" };
     this.#calls.apply(afterRotate(reply.sessionId, reply));
     const { session, ended } = reply;
@@ -237,7 +265,8 @@ export class Mutations {
   }
 
   async revokeImported(id: string, given: RequestOptions): Promise<{ found: boolean }> {
-    const reply = await this.#calls.transport.revokeImported(...this.#foreignCall(id, given));
+    const call = this.#foreignCall(readForeignId(id), readOptions(given, FOREIGN));
+    const reply = await this.#calls.transport.revokeImported(...call);
     if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
     return { found: reply?.found ?? false };
   }
@@ -279,21 +308,22 @@ export class Mutations {
     return [call, this.#calls.callOptions(options)];
   }
 
-  #foreignCall(id: string, given: RequestOptions): [ForeignCall, CallOptions] {
-    const foreignId = readForeignId(id);
-    const options = readOptions(given, FOREIGN);
+  #foreignCall(foreignId: string, options: ExchangeOptions): [ForeignCall, CallOptions] {
     const { tenantId } = this.#calls.options;
     const requestId = this.#calls.requestId(options);
-    return [{ tenantId, foreignId, requestId }, this.#calls.callOptions(options)];
+    const late = options.harmlessIfLate === true && { harmlessIfLate: true };
+    return [{ tenantId, foreignId, requestId, ...late }, this.#calls.callOptions(options)];
   }
 }
 
 function lifetimeOf({
-  idleTimeoutMs,
+  maxIdleTimeoutMs,
+  // An older authority ignores the ceiling, so it must get it as the timeout.
+  idleTimeoutMs = maxIdleTimeoutMs,
   absoluteTimeoutMs,
   notAfterMs,
 }: LifetimeOptions): LifetimeCall {
-  return { idleTimeoutMs, absoluteTimeoutMs, notAfterMs };
+  return { idleTimeoutMs, maxIdleTimeoutMs, absoluteTimeoutMs, notAfterMs };
 }
 
 function createdSession(reply: CreateReply): CreatedSession {

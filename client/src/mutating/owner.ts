@@ -1,5 +1,18 @@
 import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
 
+/**
+ * The subject of existing sessions: a string, or a safe integer or `bigint` that stands for its
+ * decimal digits. Leave `Fake` at its default. It makes a fake of the client receive a `string`.
+ */
+// A call gets the default `any`, which selects both branches. A fake's parameter gets the constraint.
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- See the comment above
+export type SubjectLike<Fake = any> = Fake extends true ? string : number | bigint;
+
+/** The same options, except that `subject` can also be an integer. */
+export type WithSubjectLike<Options, Fake> = {
+  readonly [Key in keyof Options]: Key extends "subject" ? SubjectLike<Fake> : Options[Key];
+};
+
 /** The owner of a new session: either a subject, or `anonymous: true`. */
 export type SessionOwner =
   | {
@@ -21,8 +34,8 @@ export type SessionOwner =
  */
 export interface OwnerCondition {
   /**
-   * The subject that the session must belong to, 1 to 256 bytes. By default, any session of the
-   * tenant matches. An explicit `undefined` is an error.
+   * The subject that the session must belong to, 1 to 256 bytes. The client's methods also accept
+   * an integer. By default, any session of the tenant matches. An explicit `undefined` is an error.
    */
   readonly subject?: string;
   /** If `true`, the session must be anonymous. It cannot be combined with `subject`. */

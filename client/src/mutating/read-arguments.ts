@@ -3,13 +3,19 @@ import { SessionAuthorityError } from "../base/errors.js";
 import { argumentError, describeValue, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Device } from "../base/session.js";
 import { isSessionId, sessionIdOf, Token } from "../base/token.js";
-import { name, text, token as tokenKind } from "../options/kinds.js";
+import { subjectLike, text, token as tokenKind } from "../options/kinds.js";
 import { nested, readArgument, readOptions } from "../options/read-options.js";
 import type { RevokeCall, RevokeSubjectCall } from "../transport/transport.js";
 import type { DeviceOptions, RevokeSubjectOptions, RotateOptions } from "./mutation-options.js";
 import { ROTATE, TARGET } from "./mutation-shapes.js";
 
-const LOGIN_DATA = ["attributes", "removeAttributes", "privateAttributes", "provider"] as const;
+const LOGIN_DATA = [
+  "attributes",
+  "removeAttributes",
+  "privateAttributes",
+  "provider",
+  "label",
+] as const;
 
 /** A session to revoke: its id, and the target to send to the authority. */
 interface NamedTarget {
@@ -17,9 +23,9 @@ interface NamedTarget {
   readonly target: RevokeCall["target"];
 }
 
-/** Validates a subject, which must not be empty. */
+/** Validates the subject of existing sessions, and returns it as a string. */
 export function readSubject(given: unknown): string {
-  return readArgument(given, "subject", name);
+  return readArgument(given, "subject", subjectLike);
 }
 
 /** Validates a session's id in another store. It comes from a cookie, so any string is accepted. */

@@ -17,6 +17,7 @@ export function readSessionData(options: SessionData): Required<SessionDataCall>
     attributes: toMap(options.attributes),
     privateAttributes: toMap(options.privateAttributes),
     provider: options.provider,
+    label: options.label,
   };
 }
 

@@ -47,6 +47,13 @@ export const name: Kind<string> = kind(
   (given): given is string => isText(given) && given !== "",
 );
 
+/** Accepts the subject of existing sessions, and converts an integer to its decimal digits. */
+export const subjectLike: Kind<string> = (given, option) => {
+  if (typeof given === "bigint" || Number.isSafeInteger(given)) return String(given);
+  if (isText(given) && given !== "") return given;
+  throw wrongValue(option, "a non-empty string or a safe integer", given);
+};
+
 /** Accepts a request header's value: a string, or null if the header is absent. */
 export const header: Kind<string | null> = kind(
   "a string, or null if the request has no such header",

@@ -26,6 +26,7 @@ import {
   toRevokeTenantRequest,
   fromCreateResponse,
   fromListResponse,
+  fromLookupResponse,
   fromRecoverResponse,
   fromRotateResponse,
   fromUpdateResponse,
@@ -82,7 +83,10 @@ export function createGrpcTransport(options: RouteOptions): Transport {
 
 function sessionCalls(
   parts: CallParts<SessionServiceClient>,
-): Pick<Transport, "touch" | "reportRefusals" | "get" | "getPrivate" | "history" | "list"> {
+): Pick<
+  Transport,
+  "touch" | "reportRefusals" | "get" | "getPrivate" | "history" | "list" | "lookup"
+> {
   return {
     touch: async (uses, options) =>
       await callWithRetries(parts, options, {
@@ -130,6 +134,15 @@ function sessionCalls(
           (...rest) =>
             client.listSessions(ListSessionsRequest.create(call), ...rest),
         read: fromListResponse,
+      }),
+    lookup: async (call, options) =>
+      await callWithRetries(parts, options, {
+        method: "LookupSessions",
+        send:
+          (client) =>
+          (...rest) =>
+            client.lookupSessions(call, ...rest),
+        read: fromLookupResponse,
       }),
   };
 }

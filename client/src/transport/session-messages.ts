@@ -11,6 +11,7 @@ import type {
   CreateReply,
   LifetimeCall,
   ListReply,
+  LookupReply,
   RecoverCall,
   RecoverReply,
   ReportCall,
@@ -189,17 +190,24 @@ export function fromImportResponse({ results }: wire.ImportSessionsResponse): Im
 
 function toSessionData(
   call: SessionDataCall,
-): Pick<wire.CreateSessionRequest, "attributes" | "privateAttributes" | "provider"> {
+): Pick<wire.CreateSessionRequest, "attributes" | "privateAttributes" | "provider" | "label"> {
   return {
     attributes: new Map(call.attributes),
     privateAttributes: new Map(call.privateAttributes),
     provider: call.provider && toProvider(call.provider),
+    label: call.label ?? "",
   };
 }
 
 /** Decodes a ListSessions response. */
 export function fromListResponse(response: wire.ListSessionsResponse): ListReply {
   return { sessions: response.sessions.map(fromSession), nextPageToken: response.nextPageToken };
+}
+
+/** Decodes a LookupSessions response. */
+export function fromLookupResponse(response: wire.LookupSessionsResponse): LookupReply {
+  const { sessions, wasImported, truncated } = response;
+  return { sessions: sessions.map(fromSession), wasImported, isTruncated: truncated };
 }
 
 /** Encodes an UpdateSession request. */
@@ -212,6 +220,7 @@ export function toUpdateRequest(call: UpdateCall, naming: Naming): wire.UpdateSe
     remove: [...call.remove],
     setPrivate: new Map(call.setPrivate),
     removePrivate: [...(call.removePrivate ?? [])],
+    idleTimeout: toTimeout(call.idleTimeoutMs),
     expectedVersion: call.expectedVersion === undefined ? undefined : BigInt(call.expectedVersion),
     invalidateCaches: call.invalidateCaches,
     requestId: call.requestId,
@@ -224,6 +233,7 @@ export function fromUpdateResponse(response: wire.UpdateSessionResponse): Update
     session: fromSession(response.session),
     revision: fromOptionalRevision(response.revision),
     privateApplied: response.privateApplied,
+    idleTimeoutMs: response.idleTimeout && fromDuration(response.idleTimeout, 0),
   };
 }
 
@@ -288,11 +298,15 @@ function toLifetime(call: LifetimeCall): wire.SessionLifetime | undefined {
   return (idleTimeoutMs ?? absoluteTimeoutMs ?? notAfterMs) === undefined
     ? undefined
     : {
-        idleTimeout: idleTimeoutMs === undefined ? undefined : toDuration(idleTimeoutMs),
-        absoluteTimeout:
-          absoluteTimeoutMs === undefined ? undefined : toDuration(absoluteTimeoutMs),
+        idleTimeout: toTimeout(idleTimeoutMs),
+        maxIdleTimeout: toTimeout(call.maxIdleTimeoutMs),
+        absoluteTimeout: toTimeout(absoluteTimeoutMs),
         notAfter: toTimestamp(notAfterMs),
       };
+}
+
+function toTimeout(timeoutMs: number | undefined): wire.Duration | undefined {
+  return timeoutMs === undefined ? undefined : toDuration(timeoutMs);
 }
 
 /** Encodes the tenant and subject that the session must belong to. */

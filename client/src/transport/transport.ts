@@ -67,6 +67,7 @@ export interface LifetimeCall {
   readonly idleTimeoutMs: number | undefined;
   readonly absoluteTimeoutMs: number | undefined;
   readonly notAfterMs: number | undefined;
+  readonly maxIdleTimeoutMs?: number | undefined;
 }
 
 /** The data of a new session. */
@@ -74,6 +75,7 @@ export interface SessionDataCall {
   readonly attributes?: ReadonlyMap<string, string>;
   readonly privateAttributes?: ReadonlyMap<string, string>;
   readonly provider?: ProviderLogin | undefined;
+  readonly label?: string | undefined;
 }
 
 /** Whether the request's private attributes were stored. An older authority ignores them. */
@@ -140,13 +142,28 @@ export interface ListReply {
   readonly nextPageToken: string;
 }
 
-/** A change of a session's attributes. */
+/** A request for the sessions that have a label. */
+interface LookupCall {
+  readonly tenantId: string;
+  readonly clientId: string;
+  readonly label: string;
+}
+
+/** The sessions that have a label, live ones first. */
+export interface LookupReply {
+  readonly sessions: readonly Session[];
+  readonly wasImported: boolean;
+  readonly isTruncated: boolean;
+}
+
+/** A change of a session's attributes or idle timeout. */
 export interface UpdateCall extends OwnerCall {
   readonly sessionId: string;
   readonly set: ReadonlyMap<string, string>;
   readonly remove: readonly string[];
   readonly setPrivate?: ReadonlyMap<string, string>;
   readonly removePrivate?: readonly string[];
+  readonly idleTimeoutMs?: number | undefined;
   readonly expectedVersion: number | undefined;
   readonly invalidateCaches: boolean;
   readonly requestId: string;
@@ -154,6 +171,8 @@ export interface UpdateCall extends OwnerCall {
 
 /** The changed session. */
 export interface UpdateReply extends PrivateReply {
+  /** The idle timeout now in effect, if the call had one and it was applied. */
+  readonly idleTimeoutMs?: number | undefined;
   readonly session: Session;
   readonly revision: Revision | undefined;
 }
@@ -217,6 +236,8 @@ export interface ForeignCall {
   readonly tenantId: string;
   readonly foreignId: string;
   readonly requestId: string;
+  /** Only for an exchange: if true, a late exchange must not revoke the session. */
+  readonly harmlessIfLate?: boolean;
 }
 
 /** A response with the id of the imported session; undefined if the old id is unknown. */
@@ -372,7 +393,9 @@ export interface Transport {
   getPrivate?(call: GetCall, options: CallOptions): Promise<ReadonlyMap<string, string>>;
   /** Returns one page of a subject's live sessions. */
   list(call: ListCall, options: CallOptions): Promise<ListReply>;
-  /** Changes a session's attributes. */
+  /** Returns the live and ended sessions that have a label. */
+  lookup?(call: LookupCall, options: CallOptions): Promise<LookupReply>;
+  /** Changes a session's attributes or idle timeout. */
   update(call: UpdateCall, options: CallOptions): Promise<UpdateReply>;
   /** Replaces a session's token. */
   rotate(call: RotateCall, options: CallOptions): Promise<RotateReply>;

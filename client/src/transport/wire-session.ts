@@ -10,7 +10,7 @@ import type {
   SessionEnd,
 } from "../base/session.js";
 import { fromBindingMode, fromEntity, fromReason, fromState } from "./wire-enums.js";
-import { fromTimestamp, toTimestamp } from "./wire-values.js";
+import { fromDuration, fromTimestamp, toTimestamp } from "./wire-values.js";
 
 /** Decodes when and why a session ended; undefined if it is live. */
 export function fromSessionEnd(end: wire.SessionEnd | undefined): SessionEnd | undefined {
@@ -23,8 +23,10 @@ export function fromSessionEnd(end: wire.SessionEnd | undefined): SessionEnd | u
   });
 }
 
-/** The SDK's name for a field of the protobuf session: timestamp fields get the suffix `Ms`. */
-type FieldName<Field extends string> = Field extends `${string}At` ? `${Field}Ms` : Field;
+/** The SDK's name for a field of the protobuf session: times and timeouts get the suffix `Ms`. */
+type FieldName<Field extends string> = Field extends `${string}${"At" | "Timeout"}`
+  ? `${Field}Ms`
+  : Field;
 
 type Lacking = Exclude<FieldName<keyof wire.Session>, keyof Session>;
 
@@ -63,6 +65,7 @@ export function fromSession(session: wire.Session | undefined): CompleteSession 
     attributes: session.attributes.size === 0 ? NO_ATTRIBUTES : new FrozenMap(session.attributes),
     replacesSessionId: session.replacesSessionId,
     ended: fromSessionEnd(session.ended),
+    ...(session.maxIdleTimeout && { maxIdleTimeoutMs: fromDuration(session.maxIdleTimeout, 0) }),
     ...(session.provider && { provider: fromProvider(session.provider) }),
   });
 }

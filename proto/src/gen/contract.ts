@@ -4,9 +4,9 @@ import type * as grpc from "@grpc/grpc-js";
 
 import type { Added, ClientClass, MessageFns, ServiceMethod } from "../contract-support.js";
 import * as coatcheck_v1_revision from "./coatcheck/v1/revision.js";
+import * as google_protobuf_duration from "./google/protobuf/duration.js";
 import * as google_protobuf_timestamp from "./google/protobuf/timestamp.js";
 import * as coatcheck_v1_session from "./coatcheck/v1/session.js";
-import * as google_protobuf_duration from "./google/protobuf/duration.js";
 import * as google_protobuf_any from "./google/protobuf/any.js";
 import * as google_rpc_status from "./google/rpc/status.js";
 import * as coatcheck_v1_session_service from "./coatcheck/v1/session_service.js";
@@ -45,6 +45,85 @@ export interface Range {
   through: Revision | undefined;
 }
 export const Range = coatcheck_v1_revision.Range as MessageFns<Range>;
+
+/**
+ * A Duration represents a signed, fixed-length span of time represented
+ * as a count of seconds and fractions of seconds at nanosecond
+ * resolution. It is independent of any calendar and concepts like "day"
+ * or "month". It is related to Timestamp in that the difference between
+ * two Timestamp values is a Duration and it can be added or subtracted
+ * from a Timestamp. Range is approximately +-10,000 years.
+ *
+ * # Examples
+ *
+ * Example 1: Compute Duration from two Timestamps in pseudo code.
+ *
+ *     Timestamp start = ...;
+ *     Timestamp end = ...;
+ *     Duration duration = ...;
+ *
+ *     duration.seconds = end.seconds - start.seconds;
+ *     duration.nanos = end.nanos - start.nanos;
+ *
+ *     if (duration.seconds < 0 && duration.nanos > 0) {
+ *       duration.seconds += 1;
+ *       duration.nanos -= 1000000000;
+ *     } else if (duration.seconds > 0 && duration.nanos < 0) {
+ *       duration.seconds -= 1;
+ *       duration.nanos += 1000000000;
+ *     }
+ *
+ * Example 2: Compute Timestamp from Timestamp + Duration in pseudo code.
+ *
+ *     Timestamp start = ...;
+ *     Duration duration = ...;
+ *     Timestamp end = ...;
+ *
+ *     end.seconds = start.seconds + duration.seconds;
+ *     end.nanos = start.nanos + duration.nanos;
+ *
+ *     if (end.nanos < 0) {
+ *       end.seconds -= 1;
+ *       end.nanos += 1000000000;
+ *     } else if (end.nanos >= 1000000000) {
+ *       end.seconds += 1;
+ *       end.nanos -= 1000000000;
+ *     }
+ *
+ * Example 3: Compute Duration from datetime.timedelta in Python.
+ *
+ *     td = datetime.timedelta(days=3, minutes=10)
+ *     duration = Duration()
+ *     duration.FromTimedelta(td)
+ *
+ * # JSON Mapping
+ *
+ * In JSON format, the Duration type is encoded as a string rather than an
+ * object, where the string ends in the suffix "s" (indicating seconds) and
+ * is preceded by the number of seconds, with nanoseconds expressed as
+ * fractional seconds. For example, 3 seconds with 0 nanoseconds should be
+ * encoded in JSON format as "3s", while 3 seconds and 1 nanosecond should
+ * be expressed in JSON format as "3.000000001s", and 3 seconds and 1
+ * microsecond should be expressed in JSON format as "3.000001s".
+ */
+export interface Duration {
+  /**
+   * Signed seconds of the span of time. Must be from -315,576,000,000
+   * to +315,576,000,000 inclusive. Note: these bounds are computed from:
+   * 60 sec/min * 60 min/hr * 24 hr/day * 365.25 days/year * 10000 years
+   */
+  seconds: bigint;
+  /**
+   * Signed fractions of a second at nanosecond resolution of the span
+   * of time. Durations less than one second are represented with a 0
+   * `seconds` field and a positive or negative `nanos` field. For durations
+   * of one second or more, a non-zero value for the `nanos` field must be
+   * of the same sign as the `seconds` field. Must be from -999,999,999
+   * to +999,999,999 inclusive.
+   */
+  nanos: number;
+}
+export const Duration = google_protobuf_duration.Duration as MessageFns<Duration>;
 
 /**
  * A Timestamp represents a point in time independent of any time zone or local
@@ -212,6 +291,11 @@ export interface Session {
   ended: SessionEnd | undefined;
   /** The login at an OpenID Connect provider that the session was created for, if any. */
   provider?: ProviderLogin | undefined;
+  /**
+   * The longest idle timeout that UpdateSession can set. Unset if the session was created without
+   * an idle timeout in `lifetime`, or by an older authority. Only the policy limits it then.
+   */
+  maxIdleTimeout?: Duration | undefined;
 }
 export const Session = coatcheck_v1_session.Session as MessageFns<Session>;
 
@@ -295,85 +379,6 @@ export { RevocationReason } from "./coatcheck/v1/session.js";
 export { InitiatingEntity } from "./coatcheck/v1/session.js";
 
 export { RotationTrigger } from "./coatcheck/v1/session.js";
-
-/**
- * A Duration represents a signed, fixed-length span of time represented
- * as a count of seconds and fractions of seconds at nanosecond
- * resolution. It is independent of any calendar and concepts like "day"
- * or "month". It is related to Timestamp in that the difference between
- * two Timestamp values is a Duration and it can be added or subtracted
- * from a Timestamp. Range is approximately +-10,000 years.
- *
- * # Examples
- *
- * Example 1: Compute Duration from two Timestamps in pseudo code.
- *
- *     Timestamp start = ...;
- *     Timestamp end = ...;
- *     Duration duration = ...;
- *
- *     duration.seconds = end.seconds - start.seconds;
- *     duration.nanos = end.nanos - start.nanos;
- *
- *     if (duration.seconds < 0 && duration.nanos > 0) {
- *       duration.seconds += 1;
- *       duration.nanos -= 1000000000;
- *     } else if (duration.seconds > 0 && duration.nanos < 0) {
- *       duration.seconds -= 1;
- *       duration.nanos += 1000000000;
- *     }
- *
- * Example 2: Compute Timestamp from Timestamp + Duration in pseudo code.
- *
- *     Timestamp start = ...;
- *     Duration duration = ...;
- *     Timestamp end = ...;
- *
- *     end.seconds = start.seconds + duration.seconds;
- *     end.nanos = start.nanos + duration.nanos;
- *
- *     if (end.nanos < 0) {
- *       end.seconds -= 1;
- *       end.nanos += 1000000000;
- *     } else if (end.nanos >= 1000000000) {
- *       end.seconds += 1;
- *       end.nanos -= 1000000000;
- *     }
- *
- * Example 3: Compute Duration from datetime.timedelta in Python.
- *
- *     td = datetime.timedelta(days=3, minutes=10)
- *     duration = Duration()
- *     duration.FromTimedelta(td)
- *
- * # JSON Mapping
- *
- * In JSON format, the Duration type is encoded as a string rather than an
- * object, where the string ends in the suffix "s" (indicating seconds) and
- * is preceded by the number of seconds, with nanoseconds expressed as
- * fractional seconds. For example, 3 seconds with 0 nanoseconds should be
- * encoded in JSON format as "3s", while 3 seconds and 1 nanosecond should
- * be expressed in JSON format as "3.000000001s", and 3 seconds and 1
- * microsecond should be expressed in JSON format as "3.000001s".
- */
-export interface Duration {
-  /**
-   * Signed seconds of the span of time. Must be from -315,576,000,000
-   * to +315,576,000,000 inclusive. Note: these bounds are computed from:
-   * 60 sec/min * 60 min/hr * 24 hr/day * 365.25 days/year * 10000 years
-   */
-  seconds: bigint;
-  /**
-   * Signed fractions of a second at nanosecond resolution of the span
-   * of time. Durations less than one second are represented with a 0
-   * `seconds` field and a positive or negative `nanos` field. For durations
-   * of one second or more, a non-zero value for the `nanos` field must be
-   * of the same sign as the `seconds` field. Must be from -999,999,999
-   * to +999,999,999 inclusive.
-   */
-  nanos: number;
-}
-export const Duration = google_protobuf_duration.Duration as MessageFns<Duration>;
 
 /**
  * `Any` contains an arbitrary serialized protocol buffer message along with a
@@ -482,6 +487,12 @@ export interface CreateSessionRequest extends Added<{
    * enable it with `max_private_attribute_bytes`.
    */
   privateAttributes: Map<string, string>;
+  /**
+   * The application's own name for the session, by which LookupSessions finds it. At most 1,024
+   * bytes. It is not a credential and need not be unique. Only its digest is stored. An older
+   * authority ignores this field.
+   */
+  label: string;
 }> {
   /** Required. The tenant that will own the session. */
   tenantId: string;
@@ -544,6 +555,12 @@ export interface SessionLifetime {
    * provider. It must be in the future by the authority's clock.
    */
   notAfter: Timestamp | undefined;
+  /**
+   * The longest idle timeout that UpdateSession can set later, within the policy. At least one
+   * second. If it is unset or shorter than `idle_timeout`, `idle_timeout` is that limit. If only
+   * this field is set, it is also the session's idle timeout.
+   */
+  maxIdleTimeout?: Duration | undefined;
 }
 export const SessionLifetime = coatcheck_v1_session_service.SessionLifetime as MessageFns<SessionLifetime>;
 
@@ -984,7 +1001,38 @@ export interface ListSessionsResponse {
 }
 export const ListSessionsResponse = coatcheck_v1_session_service.ListSessionsResponse as MessageFns<ListSessionsResponse>;
 
-/** The attribute changes to apply to a session. */
+/** The label to look up. */
+export interface LookupSessionsRequest {
+  /** Required. The sessions' tenant. */
+  tenantId: string;
+  /** The sessions' client id. Empty matches only sessions without a client id. */
+  clientId: string;
+  /**
+   * Required. The `label` of the sessions, or the `foreign_id` of an imported session. At most
+   * 1,024 bytes.
+   */
+  label: string;
+}
+export const LookupSessionsRequest = coatcheck_v1_session_service.LookupSessionsRequest as MessageFns<LookupSessionsRequest>;
+
+/** The sessions that have a label. */
+export interface LookupSessionsResponse {
+  /**
+   * At most 100 sessions whose records still exist, active ones first. A recovered session has the
+   * label of the session that it continues.
+   */
+  sessions: Session[];
+  /**
+   * True if a session was imported with the label as its `foreign_id`, and either has the requested
+   * client id or no longer has a record.
+   */
+  wasImported: boolean;
+  /** True if `sessions` may lack an active session, because too many sessions share the label. */
+  truncated: boolean;
+}
+export const LookupSessionsResponse = coatcheck_v1_session_service.LookupSessionsResponse as MessageFns<LookupSessionsResponse>;
+
+/** The changes to apply to a session. */
 export interface UpdateSessionRequest extends Added<{
   /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
@@ -1016,6 +1064,12 @@ export interface UpdateSessionRequest extends Added<{
   requestId: string;
   /** If set, a session of another subject is NOT_FOUND. */
   subject?: string | undefined;
+  /**
+   * The new idle timeout, at least one second. A longer value than the policy's idle timeout or the
+   * session's `max_idle_timeout` is reduced to that limit. The change counts as activity, and moves
+   * neither the absolute deadline nor the version. Shortening the timeout always notifies caches.
+   */
+  idleTimeout?: Duration | undefined;
 }
 export const UpdateSessionRequest = coatcheck_v1_session_service.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
 
@@ -1032,12 +1086,17 @@ export interface UpdateSessionResponse extends Added<{
   privateApplied: boolean;
 }> {
   /**
-   * The session after the update. If the update changes no attribute, the session is returned
-   * unchanged.
+   * The session after the update. If the update changes no attribute and has no `idle_timeout`,
+   * the session is returned unchanged.
    */
   session: Session | undefined;
   /** The revision of the CHANGED event, or the log's newest revision if no event was written. */
   revision: Revision | undefined;
+  /**
+   * The idle timeout now in effect, if the request had `idle_timeout`. An older authority ignores
+   * that field and leaves this one unset.
+   */
+  idleTimeout?: Duration | undefined;
 }
 export const UpdateSessionResponse = coatcheck_v1_session_service.UpdateSessionResponse as MessageFns<UpdateSessionResponse>;
 
@@ -1063,6 +1122,11 @@ export interface RotateSessionRequest extends Added<{
   removeAttributes: string[];
   /** Private attributes to add to those that the new session inherits. Requires `bind_subject`. */
   privateAttributes: Map<string, string>;
+  /**
+   * The new session's label, as in CreateSession. The anonymous session's label is not inherited.
+   * Requires `bind_subject`.
+   */
+  label: string;
 }> {
   /** The token as the user presented it. */
   token: string;
@@ -1376,8 +1440,8 @@ export interface ForeignSession {
    */
   foreignId: string;
   /**
-   * Required. The session to create, without `tenant_id`, `request_id` and `retry_secret`. Put the
-   * source store's timeouts in `lifetime`.
+   * Required. The session to create, without `tenant_id`, `request_id`, `retry_secret` and `label`.
+   * Put the source store's timeouts in `lifetime`.
    */
   session: CreateSessionRequest | undefined;
   /**
@@ -1426,7 +1490,13 @@ export interface ImportSessionsResponse {
 export const ImportSessionsResponse = coatcheck_v1_session_service.ImportSessionsResponse as MessageFns<ImportSessionsResponse>;
 
 /** Identifies the imported session to issue a token for. */
-export interface ExchangeSessionRequest {
+export interface ExchangeSessionRequest extends Added<{
+  /**
+   * If true, an exchange that would revoke the session as token reuse returns the outcome ROTATED
+   * and changes nothing. An older authority ignores this field.
+   */
+  harmlessIfLate: boolean;
+}> {
   /** Required. A session that was imported for another tenant is NOT_FOUND. */
   tenantId: string;
   /** The session's id in the source store. */
@@ -1483,6 +1553,7 @@ export type SessionServiceService = {
   readonly reportRefusals: ServiceMethod<"/coatcheck.v1.SessionService/ReportRefusals", ReportRefusalsRequest, ReportRefusalsResponse, false>;
   readonly getSession: ServiceMethod<"/coatcheck.v1.SessionService/GetSession", GetSessionRequest, GetSessionResponse, false>;
   readonly listSessions: ServiceMethod<"/coatcheck.v1.SessionService/ListSessions", ListSessionsRequest, ListSessionsResponse, false>;
+  readonly lookupSessions: ServiceMethod<"/coatcheck.v1.SessionService/LookupSessions", LookupSessionsRequest, LookupSessionsResponse, false>;
   readonly updateSession: ServiceMethod<"/coatcheck.v1.SessionService/UpdateSession", UpdateSessionRequest, UpdateSessionResponse, false>;
   readonly rotateSession: ServiceMethod<"/coatcheck.v1.SessionService/RotateSession", RotateSessionRequest, RotateSessionResponse, false>;
   readonly revokeSession: ServiceMethod<"/coatcheck.v1.SessionService/RevokeSession", RevokeSessionRequest, RevokeSessionResponse, false>;
@@ -1499,6 +1570,7 @@ export const SessionServiceService = coatcheck_v1_session_service.SessionService
 export interface SessionServiceServer extends grpc.UntypedServiceImplementation, Added<{
   streamValidations: grpc.handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
   reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
+  lookupSessions: grpc.handleUnaryCall<LookupSessionsRequest, LookupSessionsResponse>;
   revokeProviderSessions: grpc.handleUnaryCall<RevokeProviderSessionsRequest, RevokeProviderSessionsResponse>;
   importSessions: grpc.handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
   exchangeSession: grpc.handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
@@ -1578,7 +1650,14 @@ export interface SessionServiceClient extends grpc.Client {
   listSessions(request: ListSessionsRequest, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
   listSessions(request: ListSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
   listSessions(request: ListSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
-  /** Changes the attributes of an active session. */
+  /**
+   * Returns the active and ended sessions that have a label. The call is read-only, and fails with
+   * UNAVAILABLE unless it can read every partition.
+   */
+  lookupSessions(request: LookupSessionsRequest, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
+  lookupSessions(request: LookupSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
+  lookupSessions(request: LookupSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
+  /** Changes the attributes or the idle timeout of an active session. */
   updateSession(request: UpdateSessionRequest, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   updateSession(request: UpdateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   updateSession(request: UpdateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;

@@ -63,7 +63,9 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
       const record = await inner.read(sessionId, precondition, options);
       if (record === undefined || options?.decrypt === false) return record;
       const part = privatePart(record);
-      const history = record.history?.map((entry) => opened(keyring(), { ...entry, sessionId }));
+      const history = record.history?.map((entry) =>
+        opened(keyring(), { ...entry, sessionId: record.sessionId }),
+      );
       return {
         ...opened(keyring(), record),
         ...(history && { history }),
@@ -74,6 +76,10 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
       const page = await inner.list(query);
       const records = page.records.map((record) => opened(keyring(), record, query.tenantId));
       return { ...page, records };
+    },
+    listLabeled: async (query) => {
+      const page = await inner.listLabeled(query);
+      return { ...page, records: page.records.map((record) => opened(keyring(), record)) };
     },
   };
 }

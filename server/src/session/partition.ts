@@ -38,6 +38,14 @@ export function keyDigest(...parts: readonly (string | Buffer)[]): string {
     .toString("base64url");
 }
 
+/** Returns the digest that represents a label of one tenant and client id in a storage key. */
+export function labelDigest(
+  { tenantId, clientId }: { readonly tenantId: string; readonly clientId: string },
+  label: string,
+): string {
+  return keyDigest("label", tenantId, clientId, label);
+}
+
 /** The partition of a subject's sessions. */
 export function subjectPartition(tenantId: string, subject: string): number {
   return (hashParts(tenantId, subject)[0] ?? 0) & (PARTITION_COUNT - 1);

@@ -4,7 +4,7 @@ import type { EraseResult } from "./commands/erase-session.js";
 import type { FindQuery, FindStep } from "./commands/find-sessions.js";
 import type { ProviderIndexCommand, ProviderIndexResult } from "./commands/index-provider.js";
 import type { ImportMappingCommand } from "./commands/keep-ticket.js";
-import type { ListPage, ListQuery } from "./commands/list-sessions.js";
+import type { LabelQuery, ListPage, ListQuery } from "./commands/list-sessions.js";
 import type { Precondition } from "./commands/precondition.js";
 import type { ReplaceCommand, ReplaceResult } from "./commands/replace-session.js";
 import type { RevokeDeviceCommand, RevokeDeviceResult } from "./commands/revoke-device.js";
@@ -77,6 +77,8 @@ export interface SessionStore {
   indexProvider(command: ProviderIndexCommand): Promise<ProviderIndexResult>;
   /** Reads one page of a subject's live sessions, oldest first. */
   list(query: ListQuery): Promise<ListPage>;
+  /** Reads one page of a partition's live and ended sessions that have a label, oldest first. */
+  listLabeled(query: LabelQuery): Promise<ListPage>;
   /**
    * Runs one step of a search through all sessions of a partition. A session that matches
    * throughout the search is always found, unless it ends meanwhile. After a failover or restore,
@@ -90,7 +92,7 @@ export interface SessionStore {
   scanSubject(query: SubjectScanQuery): Promise<SubjectScanStep>;
   /** Deletes the record of an ended session, and any copy that is waiting to be archived. */
   erase(sessionId: string): Promise<EraseResult>;
-  /** Replaces the data of a live session, if its version is the expected one. */
+  /** Replaces the data or idle timeout of a live session, if its version is the expected one. */
   update(command: UpdateCommand): Promise<UpdateResult>;
   /**
    * Replaces only the stored bytes of a session's data and earlier versions, even if the session

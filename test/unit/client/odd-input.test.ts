@@ -4,10 +4,12 @@ import { InvalidArgumentError } from "#client/base/invalid-argument.js";
 import { Token } from "#client/base/token.js";
 import {
   CREATE,
+  EXCHANGE,
   FOREIGN,
   GET,
   IMPORT,
   LIST,
+  LOOKUP,
   RECOVER,
   REVOKE,
   REVOKE_PROVIDER,
@@ -201,6 +203,10 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
     subject: (client, value) => client.list(like(value)),
     ...places(LIST, (client, options) => client.list("alice", like(options))),
   },
+  lookup: {
+    label: (client, value) => client.lookup(like(value)),
+    ...places(LOOKUP, (client, options) => client.lookup("label", like(options))),
+  },
   update: {
     sessionId: (client, value) => client.update(like(value), {}),
     ...places(UPDATE, (client, options) => client.update(SESSION_ID, like(options))),
@@ -213,7 +219,7 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
   },
   exchange: {
     foreignId: (client, value) => client.exchange(like(value)),
-    ...places(FOREIGN, (client, options) => client.exchange("old", like(options))),
+    ...places(EXCHANGE, (client, options) => client.exchange("old", like(options))),
   },
   revokeImported: {
     foreignId: (client, value) => client.revokeImported(like(value)),

@@ -130,6 +130,8 @@ export const RPC_METHODS: MethodTable = {
     shed: "list",
     weight: { of: "pageSize", each: 0.5 },
   },
+  // One script in each of 16 partitions.
+  lookupSessions: { roles: READERS, tenants: "field", shed: "list", weight: 16 },
   updateSession: { roles: ["issuer"], tenants: "record", shed: "create", weight: 1 },
   rotateSession: { roles: ["issuer"], tenants: "record", shed: "validate", weight: 1 },
   revokeSession: { roles: ["revoker", "admin"], tenants: "record", shed: "revoke", weight: 1 },

@@ -37,6 +37,7 @@ export async function exchangeSession(
     trigger: "periodic",
     presented: { sessionId, partition: partitionOf(sessionId), secret: foreignSecret(request) },
     presentedDigest: foreignDigest(request),
+    harmlessIfLate: request.harmlessIfLate,
   };
   return { sessionId, rotation: await rotateInPlace(environment, rotation, context) };
 }

@@ -47,6 +47,11 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
       session === undefined ||
       !Buffer.from(CreateSessionRequest.encode(session).finish()).includes(foreignId),
   ),
+  plain(
+    "session.label",
+    "empty, because LookupSessions finds an imported session by its foreign_id",
+    ({ session }) => (session?.label ?? "") === "",
+  ),
   instant("session.lifetime.not_after", (m) => m.session?.lifetime?.notAfter),
   instant("idle_expires_at", (m) => m.idleExpiresAt),
   plain(
@@ -62,6 +67,8 @@ export const EXCHANGE_RULES = rulesOf<ExchangeSessionRequest>({
   // The id comes from a cookie and is only hashed. An invalid id is simply not found.
   foreignId: [],
   requestId: [requestId((m) => m.requestId)],
+  // Both true and false are valid.
+  harmlessIfLate: [],
 });
 
 /** The rules of RevokeImportedSession. */

@@ -40,6 +40,7 @@ export function lifetime<Message extends WithLifetime>(
 ): FieldsOf<SessionLifetime, Message> {
   return {
     idleTimeout: timeout("lifetime.idle_timeout", (m) => m.lifetime?.idleTimeout),
+    maxIdleTimeout: timeout("lifetime.max_idle_timeout", (m) => m.lifetime?.maxIdleTimeout),
     absoluteTimeout: timeout("lifetime.absolute_timeout", (m) => m.lifetime?.absoluteTimeout),
     notAfter: [futureInstant("lifetime.not_after", (m) => m.lifetime?.notAfter, nowMs)],
   };
@@ -56,7 +57,7 @@ export function onlyForNewSession(
 }
 
 /** Requires a timeout, if set, to be at least 1 s, the shortest that a policy may have. */
-function timeout<Message>(
+export function timeout<Message>(
   field: string,
   read: (message: Message) => Duration | undefined,
 ): RuleTable<Message> {

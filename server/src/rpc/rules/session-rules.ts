@@ -3,6 +3,7 @@ import {
   type CreateSessionRequest,
   type GetSessionRequest,
   type ListSessionsRequest,
+  type LookupSessionsRequest,
   type RotateSessionRequest,
   RotationTrigger,
   type TouchSessionsRequest,
@@ -35,7 +36,7 @@ import {
   utf8Bytes,
   withFinding,
 } from "./field-rules.js";
-import { device, lifetime, onlyForNewSession } from "./new-session-rules.js";
+import { device, lifetime, onlyForNewSession, timeout } from "./new-session-rules.js";
 import {
   ownedSessionId,
   owner,
@@ -60,6 +61,7 @@ export const TENANT_BYTES = { bytesMin: 1, bytesMax: 128 };
 export const NAME_BYTES = { bytesMax: 128 };
 /** The size limit of an IP address string. */
 export const IP_BYTES = { bytesMax: 64 };
+const LABEL_BYTES = { bytesMax: 1024 };
 const AGENT_BYTES = { bytesMax: 512 };
 const AAL = { min: 0, max: 3 };
 
@@ -96,6 +98,7 @@ export function timedRules(nowMs: () => number): TimedRules {
       lifetime: lifetime<CreateSessionRequest>(nowMs),
       privateAttributes: attributes("private_attributes", (m) => m.privateAttributes),
       provider: providerLogin<CreateSessionRequest>("provider", (m) => m.provider),
+      label: [freeText("label", (m) => m.label, LABEL_BYTES)],
     }),
     rotate: rulesOf<RotateSessionRequest>(
       {
@@ -120,6 +123,7 @@ export function timedRules(nowMs: () => number): TimedRules {
         }),
         privateAttributes: attributes("private_attributes", (m) => m.privateAttributes),
         provider: providerLogin<RotateSessionRequest>("provider", (m) => m.provider),
+        label: [freeText("label", (m) => m.label, LABEL_BYTES)],
       },
       [
         onlyForNewSession("policy", (m) => m.policy === ""),
@@ -129,6 +133,7 @@ export function timedRules(nowMs: () => number): TimedRules {
         onlyForNewSession("remove_attributes", (m) => m.removeAttributes.length === 0),
         onlyForNewSession("private_attributes", (m) => m.privateAttributes.size === 0),
         onlyForNewSession("provider", (m) => m.provider === undefined),
+        onlyForNewSession("label", (m) => m.label === ""),
         periodicRaisesNothing("bind_subject", (m) => m.bindSubject === ""),
         periodicRaisesNothing("aal", (m) => m.aal === 0),
         periodicRaisesNothing("amr", (m) => m.amr.length === 0),
@@ -253,6 +258,13 @@ export const LIST_RULES = rulesOf<ListSessionsRequest>({
   deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BYTES)],
 });
 
+/** The rules of LookupSessions. */
+export const LOOKUP_RULES = rulesOf<LookupSessionsRequest>({
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
+  clientId: [identifier("client_id", (m) => m.clientId, NAME_BYTES)],
+  label: [freeText("label", (m) => m.label, { ...LABEL_BYTES, bytesMin: 1 })],
+});
+
 /** The rules of UpdateSession. */
 export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   sessionId: [
@@ -273,6 +285,7 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
     field: "set_private",
     read: (m) => m.setPrivate,
   }),
+  idleTimeout: timeout("idle_timeout", (m) => m.idleTimeout),
   expectedVersion: [
     plain(
       "expected_version",

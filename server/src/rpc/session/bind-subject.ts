@@ -156,8 +156,8 @@ function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
   if (encodeLoginData(rotation.request).length > 0) {
     throw new RpcError(
       "SUBJECT_ALREADY_BOUND",
-      "Cannot set attributes or a provider while rotating a session that already has a subject; " +
-        "revoke it and create a new session",
+      "Cannot set attributes, a label or a provider while rotating a session that already has a " +
+        "subject; revoke it and create a new session",
       { metadata },
     );
   }
@@ -317,6 +317,7 @@ function successorOf(environment: SessionEnvironment, login: Login): NewSession 
       provider: rotation.request.provider,
       replacesSessionId: anonymous.sessionId,
     },
+    label: rotation.request.label,
     privateAttributes,
     policy,
     nonce,

@@ -69,6 +69,7 @@ export async function createSession(
   const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });
   const session: NewSession = {
     facts: factsOf(sessionId, named),
+    label: request.label,
     privateAttributes: request.privateAttributes,
     policy,
     nonce,

@@ -3,14 +3,19 @@ import { randomInt } from "node:crypto";
 import type { CreateSessionRequest } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { toWireBindingPolicy } from "../../codec/convert.js";
+import { millisToDuration, toWireBindingPolicy } from "../../codec/convert.js";
 import {
   encodeFacts,
   encodePrivateFacts,
   type Facts,
   statedFacts,
 } from "../../codec/session-codec.js";
-import { hashParts, PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
+import {
+  hashParts,
+  labelDigest,
+  PARTITION_COUNT,
+  subjectPartition,
+} from "../../session/partition.js";
 import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import type { CallContext } from "../calls/call-context.js";
@@ -18,13 +23,17 @@ import { refuseReusedId, requestSuperseded } from "../calls/idempotent-call.js";
 import { internalError, RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import type { SessionEnvironment } from "./session-environment.js";
+import type { Terms } from "./terms.js";
 
 /** The parts of a new session that differ between creation, login, recovery and import. */
 export interface NewSession extends Pick<
   CreateCommand,
-  "policy" | "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
+  "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
 > {
-  readonly facts: Omit<Facts, "bindingPolicy">;
+  readonly policy: Terms;
+  readonly facts: Omit<Facts, "bindingPolicy" | "maxIdleTimeout">;
+  /** The name by which LookupSessions finds the session. Empty or undefined for none. */
+  readonly label?: string | undefined;
   readonly privateAttributes: ReadonlyMap<string, string>;
   readonly nonce: Buffer;
   /** Undefined if the session cannot be recovered. Only its digest is stored. */
@@ -40,7 +49,8 @@ export async function storeNewSession(
   session: NewSession,
   call: Pick<CallContext, "isAwaited">,
 ): Promise<CreateResult> {
-  const { facts, privateAttributes, policy, recoveryToken } = session;
+  const { facts, privateAttributes, policy, recoveryToken, label = "" } = session;
+  const { maxIdleTimeoutMs } = policy;
   const command: CreateCommand = {
     sessionId: facts.sessionId,
     tenantId: facts.tenantId,
@@ -52,9 +62,16 @@ export async function storeNewSession(
       userAgent: facts.device?.userAgent ?? "",
     },
     policy,
+    maxIdleTimeoutMs,
+    labelDigest: label === "" ? undefined : labelDigest(facts, label),
     checked: statedFacts(facts, environment.clock.wallMs()),
     facts: encodeFacts(
-      Object.assign({}, facts, { bindingPolicy: toWireBindingPolicy(policy.binding) }),
+      Object.assign({}, facts, {
+        bindingPolicy: toWireBindingPolicy(policy.binding),
+        // This copy is only for display, because an older instance drops it when it changes the data.
+        maxIdleTimeout:
+          maxIdleTimeoutMs === undefined ? undefined : millisToDuration(maxIdleTimeoutMs),
+      }),
     ),
     privateFacts:
       privateAttributes.size > 0
@@ -155,7 +172,7 @@ export function partitionFor(request: CreateSessionRequest): number {
 }
 
 /** The request fields that control the creation but are not stored as session data. */
-type NoFact = "requestId" | "retrySecret" | "lifetime" | "privateAttributes";
+type NoFact = "requestId" | "retrySecret" | "lifetime" | "privateAttributes" | "label";
 
 type Unmapped = Exclude<keyof CreateSessionRequest, keyof Facts | NoFact>;
 

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 
 import { type RecoverSessionRequest, type RecoverSessionResponse, Session } from "@coatcheck/proto";
 
-import { toWireEnd, toWireOutcome, toWireRevision } from "../../codec/convert.js";
+import { floorMillis, toWireEnd, toWireOutcome, toWireRevision } from "../../codec/convert.js";
 import { privateAttributesOf, sessionOf } from "../../codec/session-codec.js";
 import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import {
@@ -136,7 +136,10 @@ function successorOf(
   return {
     facts: { ...former, sessionId, replacesSessionId: presented.sessionId },
     privateAttributes: privateAttributesOf(record),
-    policy,
+    policy: {
+      ...policy,
+      maxIdleTimeoutMs: former.maxIdleTimeout && floorMillis(former.maxIdleTimeout),
+    },
     nonce,
     tokenDigest: tokenDigest(successor.token),
     recoveryToken: successor.recoveryToken,

@@ -34,6 +34,8 @@ export interface RequestedRotation {
   readonly trigger: RotationTrigger;
   readonly presented: ParsedToken;
   readonly presentedDigest: string;
+  /** If true, token reuse is refused as ROTATED instead of revoking the session. */
+  readonly harmlessIfLate?: boolean;
 }
 
 /** The tokens that replace a presented token. */
@@ -121,7 +123,7 @@ function termsEffect({ policy, lifetime, device }: RotateSessionRequest): (strin
   return terms.length === 0 ? [] : ["(terms)", Buffer.from(terms)];
 }
 
-/** Encodes a login's attribute changes and provider. The result is empty if all are unset. */
+/** Encodes a login's attribute changes, provider and label. The result is empty if all are unset. */
 export function encodeLoginData(request: RotateSessionRequest): Buffer {
   const data: RotateSessionRequest = {
     ...RotateSessionRequest.create(),
@@ -129,6 +131,7 @@ export function encodeLoginData(request: RotateSessionRequest): Buffer {
     removeAttributes: request.removeAttributes.toSorted(),
     privateAttributes: sortedAttributes(request.privateAttributes),
     provider: request.provider,
+    label: request.label,
   };
   return Buffer.from(RotateSessionRequest.encode(data).finish());
 }

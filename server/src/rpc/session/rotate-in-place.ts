@@ -119,6 +119,7 @@ function toCommand(
     // Always store a recovery digest, because the policy is known only after the rotation. If the
     // policy forbids recovery, the token is never returned, so its digest is harmless.
     recoveryDigest: tokenDigest(successor.recoveryToken),
+    harmlessIfLate: rotation.harmlessIfLate,
     raised: parts.raised,
     request: rotationRecord(rotation),
     eventId: parts.eventId,

@@ -26,6 +26,7 @@ import { batchValidateSessions } from "./batch-validate-sessions.js";
 import { createSession } from "./create-session.js";
 import { getSession } from "./get-session.js";
 import { listSessions } from "./list-sessions.js";
+import { lookupSessions } from "./lookup-sessions.js";
 import { recoverSession } from "./recover-session.js";
 import { reportRefusals } from "./report-refusals.js";
 import { revokeSession } from "./revoke-session.js";
@@ -115,6 +116,9 @@ export function createSessionService(
       getSession(traced(environment), request, caller),
     ),
     listSessions: unary(calls, (request) => listSessions(traced(environment), request)),
+    lookupSessions: unary(calls, (request, context) =>
+      lookupSessions(traced(environment), request, context),
+    ),
     updateSession: unary(calls, (request, context) =>
       updateSession(traced(environment), request, context),
     ),

@@ -10,6 +10,7 @@ import { floorMillis } from "../../codec/convert.js";
 import { statedFacts } from "../../codec/session-codec.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import { dateFacts, evaluateRequirements } from "../../session/rules/checks.js";
+import { idleLimitMs } from "../../session/rules/liveness.js";
 import { invalidField } from "../rules/field-rules.js";
 import { policyFor, policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
@@ -18,6 +19,12 @@ import { policyFor, policyNameOf, type SessionEnvironment } from "./session-envi
  * subtracted from `not_after`, so a session may expire this much early, but not late.
  */
 export const CREATION_ALLOWANCE_MS = 1000;
+
+/** A policy as it applies to one new session. */
+export interface Terms extends SessionPolicy {
+  /** The longest idle timeout that an update can set, in ms. Without it, only the policy limits. */
+  readonly maxIdleTimeoutMs?: number | undefined;
+}
 
 /** The request fields that determine a new session's policy. `policy` must not be empty. */
 type RequestedTerms = Pick<
@@ -29,7 +36,7 @@ type RequestedTerms = Pick<
  * Returns the policy for a new session, with the timeouts shortened as requested. Throws if the
  * tenant has no such policy, or if the policy requires a stronger or more recent authentication.
  */
-export function termsOf(environment: SessionEnvironment, asked: RequestedTerms): SessionPolicy {
+export function termsOf(environment: SessionEnvironment, asked: RequestedTerms): Terms {
   const policy = policyFor(environment, { tenantId: asked.tenantId, name: asked.policy });
   const nowMs = environment.clock.wallMs();
   refuseWeakAuthentication(policy, asked, nowMs);
@@ -82,11 +89,8 @@ function refuseWeakAuthentication(
  * Shortens a policy's timeouts. `notAfter` is passed to the store as a remaining duration rather
  * than a timestamp, because the store's time may be ahead of every other clock.
  */
-function shorten(
-  policy: SessionPolicy,
-  { idleTimeout, absoluteTimeout, notAfter }: SessionLifetime,
-  nowMs: number,
-): SessionPolicy {
+function shorten(policy: SessionPolicy, lifetime: SessionLifetime, nowMs: number): Terms {
+  const { maxIdleTimeout, idleTimeout = maxIdleTimeout, absoluteTimeout, notAfter } = lifetime;
   const idleMs = Math.min(
     policy.idleTimeoutMs === 0 ? Infinity : policy.idleTimeoutMs,
     millisOf(idleTimeout),
@@ -94,6 +98,9 @@ function shorten(
   return {
     ...policy,
     idleTimeoutMs: idleMs === Infinity ? 0 : idleMs,
+    maxIdleTimeoutMs:
+      idleTimeout &&
+      Math.min(idleLimitMs(policy), Math.max(idleMs, millisOf(maxIdleTimeout ?? idleTimeout))),
     absoluteTimeoutMs: Math.min(
       policy.absoluteTimeoutMs,
       millisOf(absoluteTimeout),

@@ -1,7 +1,7 @@
 import { Session, type UpdateSessionRequest, type UpdateSessionResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { toWireRevision } from "../../codec/convert.js";
+import { floorMillis, millisToDuration, toWireRevision } from "../../codec/convert.js";
 import {
   encodeFacts,
   encodePrivateFacts,
@@ -9,6 +9,7 @@ import {
   sessionOf,
   sortedAttributes,
 } from "../../codec/session-codec.js";
+import { idleLimitMs } from "../../session/rules/liveness.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
 import type { CallContext } from "../calls/call-context.js";
@@ -28,14 +29,20 @@ import {
 /** A version that never matches. It forces a conflict unless the call is an idempotent retry. */
 const NO_VERSION = 0;
 
+/** The longest idle timeout that a policy may have. It limits a policy that has none. */
+const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
+
 /** The record that an update is based on, with its decoded session data. */
 interface Stored {
   readonly record: SessionRecord;
   readonly session: Session;
 }
 
+/** The final result of an update, after any retries for version conflicts. */
+type Settled = Exclude<UpdateResult, { kind: "version-conflict" | "request-id-reused" }>;
+
 /**
- * Updates attributes with optimistic locking: it reads the session, writes under a version check,
+ * Updates a session with optimistic locking: it reads the session, writes under a version check,
  * and retries on a conflict. It does not retry if the request has `expected_version`, because the
  * caller based its change on that version.
  */
@@ -79,13 +86,15 @@ async function change(
       await environment.store.update({
         ...toCommand(request, record, { eventId, isSalted }),
         ...changedData(environment, request, { record, session }),
+        // If the policy is no longer configured, the timeout can only be shortened.
+        idleTimeoutMs: allowedIdleMs(request, idleLimitMs(policy ?? record)),
         historyVersions: policy?.historyVersions,
         precondition,
         audit: context.origin,
       }),
     );
     if (result.kind !== "version-conflict") {
-      return respond(environment, request, result);
+      return respond(environment, request, { result, before: record });
     }
     if (request.expectedVersion !== undefined || attempt === CONFLICT_ATTEMPTS_MAX) {
       throw versionConflict(result.version);
@@ -164,6 +173,11 @@ function changedData(
   return { facts: facts.equals(encodeFacts(session)) ? undefined : facts };
 }
 
+/** Reduces the requested idle timeout to `limitMs`. The store applies the session's ceiling. */
+function allowedIdleMs({ idleTimeout }: UpdateSessionRequest, limitMs: number): number | undefined {
+  return idleTimeout && Math.min(floorMillis(idleTimeout), limitMs, IDLE_TIMEOUT_MAX_MS);
+}
+
 function namesPrivate({ setPrivate, removePrivate }: UpdateSessionRequest): boolean {
   return setPrivate.size + removePrivate.length > 0;
 }
@@ -184,21 +198,25 @@ function effectOf(request: UpdateSessionRequest): string[] {
           ]),
         ]
       : []),
+    ...(request.idleTimeout === undefined ? [] : [`(idle) ${floorMillis(request.idleTimeout)}`]),
   ];
 }
 
 function respond(
   environment: SessionEnvironment,
   request: UpdateSessionRequest,
-  result: Exclude<UpdateResult, { kind: "version-conflict" | "request-id-reused" }>,
+  { result, before }: { readonly result: Settled; readonly before: SessionRecord },
 ): UpdateSessionResponse {
   switch (result.kind) {
     case "updated":
-      if (request.invalidateCaches) environment.counters.countEvents(1);
+      if (request.invalidateCaches || idleLimitMs(result.record) < idleLimitMs(before)) {
+        environment.counters.countEvents(1);
+      }
       return {
         session: sessionOf(result.record),
         revision: toWireRevision(result.revision),
         privateApplied: namesPrivate(request),
+        idleTimeout: request.idleTimeout && millisToDuration(result.record.idleTimeoutMs),
       };
     case "not-found":
       throw sessionNotFound(request.sessionId);

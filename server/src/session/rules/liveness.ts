@@ -25,6 +25,11 @@ interface Expiry {
   readonly end: SessionEnd;
 }
 
+/** Returns the idle timeout of a session or policy in ms, or Infinity if it has none. */
+export function idleLimitMs({ idleTimeoutMs }: Pick<Lifetime, "idleTimeoutMs">): number {
+  return idleTimeoutMs === 0 ? Number.POSITIVE_INFINITY : idleTimeoutMs;
+}
+
 /**
  * Returns the time at which the session expires through inactivity, or Infinity if it has no idle
  * timeout.

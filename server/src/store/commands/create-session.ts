@@ -24,6 +24,10 @@ export interface CreateCommand extends Audited {
     readonly userAgent: string;
   };
   readonly policy: SessionPolicy;
+  /** The longest idle timeout that an update can set, in ms, or undefined for no ceiling. */
+  readonly maxIdleTimeoutMs?: number | undefined;
+  /** The digest under which `listLabeled` finds the session, if any. */
+  readonly labelDigest?: string | undefined;
   readonly checked: StatedFacts;
   readonly facts: Buffer;
   /** The encoded private attributes, or undefined if there are none. */
@@ -53,6 +57,7 @@ export interface CreateCommand extends Audited {
    * through its idle timeout, and still be within its recovery window. It is revoked in the same
    * step. The new session inherits its creation time and issue revision, so the same cutoffs apply.
    * It also inherits the authentication time, and cannot outlive the old absolute deadline.
+   * It keeps the label, the ceiling, and an idle timeout that a creation or an update requested.
    */
   readonly recovers?: { readonly sessionId: string; readonly recoveryDigest: string } | undefined;
   /**

@@ -8,7 +8,13 @@ export interface ListQuery {
   readonly after: ListCursor | undefined;
 }
 
-/** A position in a subject's session index, for pagination. */
+/** A request for one page of the sessions that have a label, in one partition. */
+export interface LabelQuery extends Pick<ListQuery, "limit" | "after"> {
+  readonly partition: number;
+  readonly labelDigest: string;
+}
+
+/** A position in the index of a subject or label, for pagination. */
 export interface ListCursor {
   readonly createdAtMs: number;
   readonly sessionId: string;

@@ -17,6 +17,8 @@ export interface RotateCommand extends Audited, Conditional {
    */
   readonly nonce: string;
   readonly recoveryDigest: string | undefined;
+  /** If true, token reuse is refused as `rotated` instead of revoking the session. */
+  readonly harmlessIfLate?: boolean | undefined;
   /**
    * Updated session data, such as a higher AAL, with the version that it is based on. It is never
    * set for a `periodic` rotation.

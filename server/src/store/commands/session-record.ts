@@ -43,6 +43,8 @@ export type EarlierFacts = Pick<SessionRecord, "version" | "updatedAtMs" | "fact
 export interface ReadOptions {
   readonly history?: boolean;
   readonly privateFacts?: boolean;
+  /** If true and the session was recovered, the latest recovered session is read instead. */
+  readonly latest?: boolean;
   /** If false, encrypted attributes are not decrypted, so the read needs no key. @default true */
   readonly decrypt?: boolean;
 }

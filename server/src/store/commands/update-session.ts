@@ -3,7 +3,7 @@ import type { Conditional } from "./precondition.js";
 import type { Audited, RequestIdReused, RequestRecord } from "./request.js";
 import type { SessionRecord } from "./session-record.js";
 
-/** A command to replace a session's data. */
+/** A command to replace a session's data, its idle timeout, or both. */
 export interface UpdateCommand extends Audited, Conditional {
   readonly sessionId: string;
   /** The new session data, or undefined if it is unchanged and need not be written. */
@@ -13,6 +13,11 @@ export interface UpdateCommand extends Audited, Conditional {
    * only together with `facts`.
    */
   readonly privateFacts?: Buffer | undefined;
+  /**
+   * The new idle timeout in ms, which the store reduces to the session's ceiling. It counts from
+   * now, and leaves the version unchanged. A shorter timeout always appends a `changed` event.
+   */
+  readonly idleTimeoutMs?: number | undefined;
   /** The session version on which the new data is based. */
   readonly expectedVersion: number;
   /** The number of earlier versions that the record retains after a change. @default 0 */

@@ -25,7 +25,7 @@ import { findSessions } from "./find-sessions.js";
 import { hasRequest } from "./has-request.js";
 import { indexProvider } from "./index-provider.js";
 import { keepTicket } from "./keep-ticket.js";
-import { listSessions } from "./list-sessions.js";
+import { listLabeled, listSessions } from "./list-sessions.js";
 import { measurePartition } from "./measure-partition.js";
 import { MemoryPartition } from "./partition/memory-partition.js";
 import { pullRevocations } from "./pull-revocations.js";
@@ -255,6 +255,7 @@ class ProcessStore implements MemoryStore {
       indexProvider: (command) =>
         this.#answer(() => indexProvider(this.#at(command.partition), command)),
       list: (query) => this.#answer(() => listSessions(this.#ofSubject(query), query)),
+      listLabeled: (query) => this.#answer(() => listLabeled(this.#at(query.partition), query)),
       find: (query) => this.#answer(() => findSessions(this.#at(query.partition), query)),
       scanSubject: (query) => this.#answer(() => scanSubject(this.#ofSubject(query), query)),
       erase: (sessionId) => this.#answer(() => eraseSession(this.#of(sessionId), sessionId)),

@@ -56,7 +56,7 @@ function rotate(rotation: Rotation): RotateResult {
     case "late-duplicate":
       return refuse("rotated");
     case "reuse":
-      return revokeForReuse(rotation);
+      return command.harmlessIfLate === true ? refuse("rotated") : revokeForReuse(rotation);
     case "hand-out":
       return record.handOut === undefined ? refuse("rotated") : hand(rotation, record.handOut);
     case "install-with-grace":

@@ -1,9 +1,10 @@
+import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.js";
 import { REQUEST_ID_REUSED } from "../commands/request.js";
 import type { UpdateCommand, UpdateResult } from "../commands/update-session.js";
 import { type MemoryPartition, whose } from "./partition/memory-partition.js";
-import { isForeign } from "./partition/memory-record.js";
+import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
 
-/** Replaces the data of a live session, if its version equals `expectedVersion`. */
+/** Replaces the data or idle timeout of a live session, if its version is the expected one. */
 export function updateSession(partition: MemoryPartition, command: UpdateCommand): UpdateResult {
   const nowMs = partition.now();
   const record = partition.records.get(command.sessionId);
@@ -26,18 +27,31 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   if (record.version !== command.expectedVersion) {
     return { kind: "version-conflict", version: record.version };
   }
-  if (command.facts === undefined) {
+  if (command.facts === undefined && command.idleTimeoutMs === undefined) {
     return {
       kind: "updated",
       record: partition.show(record, nowMs),
       revision: partition.log.head,
     };
   }
-  const { eventId } = command;
-  const revision = command.invalidateCaches
-    ? partition.appendChanged(record, { eventId, trigger: undefined, atMs: nowMs })
-    : partition.log.head;
+  const { eventId, facts, idleTimeoutMs } = command;
+  const isShorter =
+    idleTimeoutMs !== undefined && setIdleTimeout(partition, record, { idleTimeoutMs, nowMs });
+  const revision =
+    command.invalidateCaches || isShorter
+      ? partition.appendChanged(record, { eventId, trigger: undefined, atMs: nowMs })
+      : partition.log.head;
   partition.audited(command.audit, { eventId, ...whose(record), revision }, nowMs);
+  if (facts !== undefined) replaceData(record, { ...command, facts });
+  record.updatedAtMs = nowMs;
+  partition.requests.remember(command.request, { kind: "update", revision }, nowMs);
+  return { kind: "updated", record: partition.show(record, nowMs), revision };
+}
+
+function replaceData(
+  record: MemoryRecord,
+  command: UpdateCommand & { readonly facts: Buffer },
+): void {
   const { version, updatedAtMs, facts, history } = record;
   const { historyVersions = 0 } = command;
   record.history = [{ version, updatedAtMs, facts }, ...history].slice(0, historyVersions);
@@ -45,7 +59,18 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   const { privateFacts = record.privateFacts } = command;
   record.privateFacts = privateFacts?.length === 0 ? undefined : privateFacts;
   record.version += 1;
-  record.updatedAtMs = nowMs;
-  partition.requests.remember(command.request, { kind: "update", revision }, nowMs);
-  return { kind: "updated", record: partition.show(record, nowMs), revision };
+}
+
+/** Sets the idle timeout within the ceiling, and restarts it. Returns true if it is now shorter. */
+function setIdleTimeout(
+  partition: MemoryPartition,
+  record: MemoryRecord,
+  { idleTimeoutMs, nowMs }: { readonly idleTimeoutMs: number; readonly nowMs: number },
+): boolean {
+  const beforeMs = idleLimitMs(record);
+  record.maxIdleTimeoutMs ??= Infinity;
+  record.idleTimeoutMs = Math.min(idleTimeoutMs, record.maxIdleTimeoutMs);
+  record.lastSeenAtMs = nowMs;
+  partition.schedule(record, nextDeadlineMs(record));
+  return record.idleTimeoutMs < beforeMs;
 }

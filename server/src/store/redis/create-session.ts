@@ -124,6 +124,7 @@ function encodeRare(command: CreateCommand, progress: unknown): object {
   const { tenantId, subject, policy, tenantSessionsMax, imported, recovers } = command;
   return {
     progress,
+    label: command.labelDigest,
     claim: command.claim,
     imported: imported && {
       ticket: imported.ticket,
@@ -159,6 +160,7 @@ function encodeFields(command: CreateCommand): string[] {
   ];
   const optional = {
     subject_id: command.subject,
+    idle_max: command.maxIdleTimeoutMs,
     window: policy.recoveryWindowMs,
     recovery: command.recoveryDigest,
     aal: checked.aal,

@@ -1,16 +1,34 @@
 import { keyDigest, subjectPartition } from "../../session/partition.js";
-import type { ListPage, ListQuery } from "../commands/list-sessions.js";
+import type { LabelQuery, ListPage, ListQuery } from "../commands/list-sessions.js";
 import type { SessionRecord } from "../commands/session-record.js";
 import { STEP_SESSIONS } from "../in-steps.js";
 import type { RedisLink } from "./link/redis-link.js";
 import { decodeRecord } from "./reply/decode-session.js";
 import { ReplyList } from "./reply/reply.js";
 
-/**
- * Reads one page of a subject's live sessions, a few per script call. It checks at most `limit`
- * ids, so a page may be short.
- */
+/** A request for one page of the index with the key `index`. */
+interface IndexQuery extends Pick<ListQuery, "limit" | "after"> {
+  readonly partition: number;
+  readonly index: string;
+  readonly includesEnded: boolean;
+}
+
+/** Reads one page of a subject's live sessions. */
 export async function listSessions(link: RedisLink, query: ListQuery): Promise<ListPage> {
+  const { tenantId, subject } = query;
+  const partition = subjectPartition(tenantId, subject);
+  const index = link.keys.index(partition, keyDigest(tenantId, subject));
+  return await listIndex(link, { ...query, partition, index, includesEnded: false });
+}
+
+/** Reads one page of a partition's live and ended sessions that have a label. */
+export async function listLabeled(link: RedisLink, query: LabelQuery): Promise<ListPage> {
+  const index = link.keys.label(query.partition, query.labelDigest);
+  return await listIndex(link, { ...query, index, includesEnded: true });
+}
+
+/** Reads a few sessions per script call. It checks at most `limit` ids, so a page may be short. */
+async function listIndex(link: RedisLink, query: IndexQuery): Promise<ListPage> {
   const records: SessionRecord[] = [];
   let { after } = query;
   for (let left = query.limit; ; left -= STEP_SESSIONS) {
@@ -23,15 +41,14 @@ export async function listSessions(link: RedisLink, query: ListQuery): Promise<L
   }
 }
 
-async function listStep(link: RedisLink, query: ListQuery): Promise<ListPage> {
-  const { tenantId, subject, limit, after } = query;
-  const partition = subjectPartition(tenantId, subject);
+async function listStep(link: RedisLink, query: IndexQuery): Promise<ListPage> {
+  const { partition, index, limit, after, includesEnded } = query;
   const reply = await link.run("list_sessions", {
     partition,
     attempt: "list sessions",
     weight: limit,
-    keys: [link.keys.head(partition), link.keys.index(partition, keyDigest(tenantId, subject))],
-    args: [limit, after?.sessionId ?? "", after?.createdAtMs ?? 0],
+    keys: [link.keys.head(partition), index],
+    args: [limit, after?.sessionId ?? "", after?.createdAtMs ?? 0, ...(includesEnded ? [1] : [])],
   });
   const list = new ReplyList(reply);
   const records: SessionRecord[] = [];

@@ -15,6 +15,7 @@ export async function readSession(
     precondition,
     history,
     privateFacts,
+    latest,
   }: ReadOptions & { readonly precondition: Precondition | undefined },
 ): Promise<SessionRecord | undefined> {
   const partition = partitionOf(sessionId);
@@ -22,13 +23,22 @@ export async function readSession(
     partition,
     attempt: "read a session",
     keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
-    args: [JSON.stringify({ ...encodePrecondition(precondition), history, private: privateFacts })],
+    args: [
+      JSON.stringify({
+        ...encodePrecondition(precondition),
+        history,
+        private: privateFacts,
+        latest,
+      }),
+    ],
   });
   if (reply === null) return undefined;
-  if (history !== true && privateFacts !== true) return decodeRecord(sessionId, toBytes(reply));
+  if (history !== true && privateFacts !== true && latest !== true) {
+    return decodeRecord(sessionId, toBytes(reply));
+  }
   const list = new ReplyList(reply);
   return {
-    ...decodeRecord(sessionId, list.bytes(0)),
+    ...decodeRecord(list.text(3), list.bytes(0)),
     ...(history === true && { history: unpackHistory(list.bytes(1)) }),
     ...(list.bytes(2).length > 0 && { privateFacts: list.bytes(2) }),
   };

@@ -37,7 +37,7 @@ import { type DeclaredReplicas, ReplicaDeclaration } from "./link/replica-declar
 import { Rights } from "./link/rights.js";
 import type { ScriptClient } from "./link/scripts.js";
 import type { Sentinels } from "./link/sentinels.js";
-import { listSessions } from "./list-sessions.js";
+import { listLabeled, listSessions } from "./list-sessions.js";
 import { measurePartitions } from "./measure-partition.js";
 import { exportAudit, readAudit } from "./read-audit.js";
 import { readSession } from "./read-session.js";
@@ -318,6 +318,7 @@ class RedisStore implements Store {
       indexProvider: (command) =>
         indexProvider(command.step === "logout" ? revocations : link, command),
       list: (query) => listSessions(link, query),
+      listLabeled: (query) => listLabeled(link, query),
       find: (query) => findSessions(link, query),
       scanSubject: (query) => scanSubject(link, query),
       erase: (sessionId) => eraseSession(link, sessionId),

@@ -30,6 +30,7 @@ export async function rotateSession(
       successor: command.successorDigest,
       nonce: command.nonce,
       recovery: command.recoveryDigest,
+      harmless: command.harmlessIfLate,
       ...encodePrecondition(command.precondition),
       ...(raised === undefined
         ? {}

@@ -6,7 +6,7 @@ import type { RedisLink } from "./link/redis-link.js";
 import { decodeRecord } from "./reply/decode-session.js";
 import { decodeRevision } from "./reply/reply.js";
 
-/** Replaces the data of a live session. */
+/** Replaces the data or idle timeout of a live session. */
 export async function updateSession(
   link: RedisLink,
   command: UpdateCommand,
@@ -23,6 +23,7 @@ export async function updateSession(
       version: command.expectedVersion,
       invalidate: command.invalidateCaches,
       history: command.historyVersions ?? 0,
+      idle: command.idleTimeoutMs,
     },
     facts: command.facts,
     privateFacts: command.privateFacts,

@@ -6,6 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { Duration } from "../../google/protobuf/duration.js";
 import { Timestamp } from "../../google/protobuf/timestamp.js";
 
 /** The state of a session. Only an ACTIVE session can be used. */
@@ -303,7 +304,14 @@ export interface Session {
     | SessionEnd
     | undefined;
   /** The login at an OpenID Connect provider that the session was created for, if any. */
-  provider?: ProviderLogin | undefined;
+  provider?:
+    | ProviderLogin
+    | undefined;
+  /**
+   * The longest idle timeout that UpdateSession can set. Unset if the session was created without
+   * an idle timeout in `lifetime`, or by an older authority. Only the policy limits it then.
+   */
+  maxIdleTimeout?: Duration | undefined;
 }
 
 export interface Session_AttributesEntry {
@@ -426,6 +434,7 @@ function createBaseSession(): Session {
     replacesSessionId: "",
     ended: undefined,
     provider: undefined,
+    maxIdleTimeout: undefined,
   };
 }
 
@@ -504,6 +513,9 @@ export const Session: MessageFns<Session> = {
     }
     if (message.provider !== undefined) {
       ProviderLogin.encode(message.provider, writer.uint32(186).fork()).join();
+    }
+    if (message.maxIdleTimeout !== undefined) {
+      Duration.encode(message.maxIdleTimeout, writer.uint32(194).fork()).join();
     }
     return writer;
   },
@@ -711,6 +723,14 @@ export const Session: MessageFns<Session> = {
             message.provider = ProviderLogin.decode(reader, reader.uint32());
             continue;
           }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.maxIdleTimeout = Duration.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -778,6 +798,9 @@ export const Session: MessageFns<Session> = {
       : undefined;
     message.provider = (object.provider !== undefined && object.provider !== null)
       ? ProviderLogin.fromPartial(object.provider)
+      : undefined;
+    message.maxIdleTimeout = (object.maxIdleTimeout !== undefined && object.maxIdleTimeout !== null)
+      ? Duration.fromPartial(object.maxIdleTimeout)
       : undefined;
     return message;
   },

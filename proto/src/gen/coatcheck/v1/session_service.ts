@@ -199,7 +199,15 @@ export interface CreateSessionRequest {
    * The login at an OpenID Connect provider, so that RevokeProviderSessions can find the session.
    * An older authority ignores this field, and returns a session without `provider`.
    */
-  provider?: ProviderLogin | undefined;
+  provider?:
+    | ProviderLogin
+    | undefined;
+  /**
+   * The application's own name for the session, by which LookupSessions finds it. At most 1,024
+   * bytes. It is not a credential and need not be unique. Only its digest is stored. An older
+   * authority ignores this field.
+   */
+  label?: string | undefined;
 }
 
 export interface CreateSessionRequest_AttributesEntry {
@@ -230,7 +238,15 @@ export interface SessionLifetime {
    * The latest time at which the session may expire, such as the end of the login at an identity
    * provider. It must be in the future by the authority's clock.
    */
-  notAfter?: Timestamp | undefined;
+  notAfter?:
+    | Timestamp
+    | undefined;
+  /**
+   * The longest idle timeout that UpdateSession can set later, within the policy. At least one
+   * second. If it is unset or shorter than `idle_timeout`, `idle_timeout` is that limit. If only
+   * this field is set, it is also the session's idle timeout.
+   */
+  maxIdleTimeout?: Duration | undefined;
 }
 
 /** The created session and its tokens. */
@@ -773,7 +789,44 @@ export interface ListSessionsResponse {
   nextPageToken?: string | undefined;
 }
 
-/** The attribute changes to apply to a session. */
+/** The label to look up. */
+export interface LookupSessionsRequest {
+  /** Required. The sessions' tenant. */
+  tenantId?:
+    | string
+    | undefined;
+  /** The sessions' client id. Empty matches only sessions without a client id. */
+  clientId?:
+    | string
+    | undefined;
+  /**
+   * Required. The `label` of the sessions, or the `foreign_id` of an imported session. At most
+   * 1,024 bytes.
+   */
+  label?: string | undefined;
+}
+
+/** The sessions that have a label. */
+export interface LookupSessionsResponse {
+  /**
+   * At most 100 sessions whose records still exist, active ones first. A recovered session has the
+   * label of the session that it continues.
+   */
+  sessions?:
+    | Session[]
+    | undefined;
+  /**
+   * True if a session was imported with the label as its `foreign_id`, and either has the requested
+   * client id or no longer has a record.
+   */
+  wasImported?:
+    | boolean
+    | undefined;
+  /** True if `sessions` may lack an active session, because too many sessions share the label. */
+  truncated?: boolean | undefined;
+}
+
+/** The changes to apply to a session. */
 export interface UpdateSessionRequest {
   /** The session to update. Set either this or `owned_session_id`. */
   sessionId?:
@@ -823,7 +876,15 @@ export interface UpdateSessionRequest {
     | Map<string, string>
     | undefined;
   /** The keys of the private attributes to remove. A key must not also be in `set_private`. */
-  removePrivate?: string[] | undefined;
+  removePrivate?:
+    | string[]
+    | undefined;
+  /**
+   * The new idle timeout, at least one second. A longer value than the policy's idle timeout or the
+   * session's `max_idle_timeout` is reduced to that limit. The change counts as activity, and moves
+   * neither the absolute deadline nor the version. Shortening the timeout always notifies caches.
+   */
+  idleTimeout?: Duration | undefined;
 }
 
 export interface UpdateSessionRequest_SetEntry {
@@ -839,8 +900,8 @@ export interface UpdateSessionRequest_SetPrivateEntry {
 /** The updated session. */
 export interface UpdateSessionResponse {
   /**
-   * The session after the update. If the update changes no attribute, the session is returned
-   * unchanged.
+   * The session after the update. If the update changes no attribute and has no `idle_timeout`,
+   * the session is returned unchanged.
    */
   session?:
     | Session
@@ -853,7 +914,14 @@ export interface UpdateSessionResponse {
    * True if the request named private attributes and they were applied. An older authority ignores
    * them.
    */
-  privateApplied?: boolean | undefined;
+  privateApplied?:
+    | boolean
+    | undefined;
+  /**
+   * The idle timeout now in effect, if the request had `idle_timeout`. An older authority ignores
+   * that field and leaves this one unset.
+   */
+  idleTimeout?: Duration | undefined;
 }
 
 /**
@@ -928,7 +996,14 @@ export interface RotateSessionRequest {
     | Map<string, string>
     | undefined;
   /** The new session's login at an OpenID Connect provider. Requires `bind_subject`. */
-  provider?: ProviderLogin | undefined;
+  provider?:
+    | ProviderLogin
+    | undefined;
+  /**
+   * The new session's label, as in CreateSession. The anonymous session's label is not inherited.
+   * Requires `bind_subject`.
+   */
+  label?: string | undefined;
 }
 
 export interface RotateSessionRequest_AttributesEntry {
@@ -1330,8 +1405,8 @@ export interface ForeignSession {
     | string
     | undefined;
   /**
-   * Required. The session to create, without `tenant_id`, `request_id` and `retry_secret`. Put the
-   * source store's timeouts in `lifetime`.
+   * Required. The session to create, without `tenant_id`, `request_id`, `retry_secret` and `label`.
+   * Put the source store's timeouts in `lifetime`.
    */
   session?:
     | CreateSessionRequest
@@ -1398,7 +1473,14 @@ export interface ExchangeSessionRequest {
     | string
     | undefined;
   /** Idempotency key. A retry returns the same tokens. */
-  requestId?: string | undefined;
+  requestId?:
+    | string
+    | undefined;
+  /**
+   * If true, an exchange that would revoke the session as token reuse returns the outcome ROTATED
+   * and changes nothing. An older authority ignores this field.
+   */
+  harmlessIfLate?: boolean | undefined;
 }
 
 /** The first token of an imported session. */
@@ -1454,6 +1536,7 @@ function createBaseCreateSessionRequest(): CreateSessionRequest {
     lifetime: undefined,
     privateAttributes: new Map(),
     provider: undefined,
+    label: "",
   };
 }
 
@@ -1508,6 +1591,9 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     });
     if (message.provider !== undefined) {
       ProviderLogin.encode(message.provider, writer.uint32(130).fork()).join();
+    }
+    if (message.label !== undefined && message.label !== "") {
+      writer.uint32(138).string(message.label);
     }
     return writer;
   },
@@ -1662,6 +1748,14 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
             message.provider = ProviderLogin.decode(reader, reader.uint32());
             continue;
           }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.label = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1719,6 +1813,7 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     message.provider = (object.provider !== undefined && object.provider !== null)
       ? ProviderLogin.fromPartial(object.provider)
       : undefined;
+    message.label = object.label ?? "";
     return message;
   },
 };
@@ -1863,7 +1958,7 @@ export const CreateSessionRequest_PrivateAttributesEntry: MessageFns<CreateSessi
 };
 
 function createBaseSessionLifetime(): SessionLifetime {
-  return { idleTimeout: undefined, absoluteTimeout: undefined, notAfter: undefined };
+  return { idleTimeout: undefined, absoluteTimeout: undefined, notAfter: undefined, maxIdleTimeout: undefined };
 }
 
 export const SessionLifetime: MessageFns<SessionLifetime> = {
@@ -1876,6 +1971,9 @@ export const SessionLifetime: MessageFns<SessionLifetime> = {
     }
     if (message.notAfter !== undefined) {
       Timestamp.encode(message.notAfter, writer.uint32(26).fork()).join();
+    }
+    if (message.maxIdleTimeout !== undefined) {
+      Duration.encode(message.maxIdleTimeout, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1917,6 +2015,14 @@ export const SessionLifetime: MessageFns<SessionLifetime> = {
             message.notAfter = Timestamp.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.maxIdleTimeout = Duration.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1942,6 +2048,9 @@ export const SessionLifetime: MessageFns<SessionLifetime> = {
       : undefined;
     message.notAfter = (object.notAfter !== undefined && object.notAfter !== null)
       ? Timestamp.fromPartial(object.notAfter)
+      : undefined;
+    message.maxIdleTimeout = (object.maxIdleTimeout !== undefined && object.maxIdleTimeout !== null)
+      ? Duration.fromPartial(object.maxIdleTimeout)
       : undefined;
     return message;
   },
@@ -4676,6 +4785,169 @@ export const ListSessionsResponse: MessageFns<ListSessionsResponse> = {
   },
 };
 
+function createBaseLookupSessionsRequest(): LookupSessionsRequest {
+  return { tenantId: "", clientId: "", label: "" };
+}
+
+export const LookupSessionsRequest: MessageFns<LookupSessionsRequest> = {
+  encode(message: LookupSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    if (message.clientId !== undefined && message.clientId !== "") {
+      writer.uint32(18).string(message.clientId);
+    }
+    if (message.label !== undefined && message.label !== "") {
+      writer.uint32(26).string(message.label);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LookupSessionsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLookupSessionsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.clientId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.label = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LookupSessionsRequest>): LookupSessionsRequest {
+    return LookupSessionsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LookupSessionsRequest>): LookupSessionsRequest {
+    const message = createBaseLookupSessionsRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.clientId = object.clientId ?? "";
+    message.label = object.label ?? "";
+    return message;
+  },
+};
+
+function createBaseLookupSessionsResponse(): LookupSessionsResponse {
+  return { sessions: [], wasImported: false, truncated: false };
+}
+
+export const LookupSessionsResponse: MessageFns<LookupSessionsResponse> = {
+  encode(message: LookupSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sessions !== undefined && message.sessions.length !== 0) {
+      for (const v of message.sessions) {
+        Session.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.wasImported !== undefined && message.wasImported !== false) {
+      writer.uint32(16).bool(message.wasImported);
+    }
+    if (message.truncated !== undefined && message.truncated !== false) {
+      writer.uint32(24).bool(message.truncated);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LookupSessionsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLookupSessionsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = Session.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.sessions!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.wasImported = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.truncated = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LookupSessionsResponse>): LookupSessionsResponse {
+    return LookupSessionsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LookupSessionsResponse>): LookupSessionsResponse {
+    const message = createBaseLookupSessionsResponse();
+    message.sessions = object.sessions?.map((e) => Session.fromPartial(e)) || [];
+    message.wasImported = object.wasImported ?? false;
+    message.truncated = object.truncated ?? false;
+    return message;
+  },
+};
+
 function createBaseUpdateSessionRequest(): UpdateSessionRequest {
   return {
     sessionId: "",
@@ -4689,6 +4961,7 @@ function createBaseUpdateSessionRequest(): UpdateSessionRequest {
     ownedSessionId: "",
     setPrivate: new Map(),
     removePrivate: [],
+    idleTimeout: undefined,
   };
 }
 
@@ -4733,6 +5006,9 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
       for (const v of message.removePrivate) {
         writer.uint32(90).string(v!);
       }
+    }
+    if (message.idleTimeout !== undefined) {
+      Duration.encode(message.idleTimeout, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -4850,6 +5126,14 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
             }
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.idleTimeout = Duration.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4896,6 +5180,9 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
       return m;
     })();
     message.removePrivate = object.removePrivate?.map((e) => e) || [];
+    message.idleTimeout = (object.idleTimeout !== undefined && object.idleTimeout !== null)
+      ? Duration.fromPartial(object.idleTimeout)
+      : undefined;
     return message;
   },
 };
@@ -5035,7 +5322,7 @@ export const UpdateSessionRequest_SetPrivateEntry: MessageFns<UpdateSessionReque
 };
 
 function createBaseUpdateSessionResponse(): UpdateSessionResponse {
-  return { session: undefined, revision: undefined, privateApplied: false };
+  return { session: undefined, revision: undefined, privateApplied: false, idleTimeout: undefined };
 }
 
 export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
@@ -5048,6 +5335,9 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
     }
     if (message.privateApplied !== undefined && message.privateApplied !== false) {
       writer.uint32(24).bool(message.privateApplied);
+    }
+    if (message.idleTimeout !== undefined) {
+      Duration.encode(message.idleTimeout, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -5089,6 +5379,14 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
             message.privateApplied = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.idleTimeout = Duration.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5113,6 +5411,9 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
       ? Revision.fromPartial(object.revision)
       : undefined;
     message.privateApplied = object.privateApplied ?? false;
+    message.idleTimeout = (object.idleTimeout !== undefined && object.idleTimeout !== null)
+      ? Duration.fromPartial(object.idleTimeout)
+      : undefined;
     return message;
   },
 };
@@ -5134,6 +5435,7 @@ function createBaseRotateSessionRequest(): RotateSessionRequest {
     removeAttributes: [],
     privateAttributes: new Map(),
     provider: undefined,
+    label: "",
   };
 }
 
@@ -5187,6 +5489,9 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
     });
     if (message.provider !== undefined) {
       ProviderLogin.encode(message.provider, writer.uint32(122).fork()).join();
+    }
+    if (message.label !== undefined && message.label !== "") {
+      writer.uint32(130).string(message.label);
     }
     return writer;
   },
@@ -5336,6 +5641,14 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
             message.provider = ProviderLogin.decode(reader, reader.uint32());
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.label = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5392,6 +5705,7 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
     message.provider = (object.provider !== undefined && object.provider !== null)
       ? ProviderLogin.fromPartial(object.provider)
       : undefined;
+    message.label = object.label ?? "";
     return message;
   },
 };
@@ -7441,7 +7755,7 @@ export const ImportSessionsResponse: MessageFns<ImportSessionsResponse> = {
 };
 
 function createBaseExchangeSessionRequest(): ExchangeSessionRequest {
-  return { tenantId: "", foreignId: "", requestId: "" };
+  return { tenantId: "", foreignId: "", requestId: "", harmlessIfLate: false };
 }
 
 export const ExchangeSessionRequest: MessageFns<ExchangeSessionRequest> = {
@@ -7454,6 +7768,9 @@ export const ExchangeSessionRequest: MessageFns<ExchangeSessionRequest> = {
     }
     if (message.requestId !== undefined && message.requestId !== "") {
       writer.uint32(26).string(message.requestId);
+    }
+    if (message.harmlessIfLate !== undefined && message.harmlessIfLate !== false) {
+      writer.uint32(32).bool(message.harmlessIfLate);
     }
     return writer;
   },
@@ -7495,6 +7812,14 @@ export const ExchangeSessionRequest: MessageFns<ExchangeSessionRequest> = {
             message.requestId = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.harmlessIfLate = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7515,6 +7840,7 @@ export const ExchangeSessionRequest: MessageFns<ExchangeSessionRequest> = {
     message.tenantId = object.tenantId ?? "";
     message.foreignId = object.foreignId ?? "";
     message.requestId = object.requestId ?? "";
+    message.harmlessIfLate = object.harmlessIfLate ?? false;
     return message;
   },
 };
@@ -7845,7 +8171,22 @@ export const SessionServiceService = {
       Buffer.from(ListSessionsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListSessionsResponse => ListSessionsResponse.decode(value),
   },
-  /** Changes the attributes of an active session. */
+  /**
+   * Returns the active and ended sessions that have a label. The call is read-only, and fails with
+   * UNAVAILABLE unless it can read every partition.
+   */
+  lookupSessions: {
+    path: "/coatcheck.v1.SessionService/LookupSessions" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: LookupSessionsRequest): Buffer =>
+      Buffer.from(LookupSessionsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): LookupSessionsRequest => LookupSessionsRequest.decode(value),
+    responseSerialize: (value: LookupSessionsResponse): Buffer =>
+      Buffer.from(LookupSessionsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): LookupSessionsResponse => LookupSessionsResponse.decode(value),
+  },
+  /** Changes the attributes or the idle timeout of an active session. */
   updateSession: {
     path: "/coatcheck.v1.SessionService/UpdateSession" as const,
     requestStream: false as const,
@@ -8011,7 +8352,12 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
   getSession: handleUnaryCall<GetSessionRequest, GetSessionResponse>;
   /** Lists a subject's active sessions, oldest first. */
   listSessions: handleUnaryCall<ListSessionsRequest, ListSessionsResponse>;
-  /** Changes the attributes of an active session. */
+  /**
+   * Returns the active and ended sessions that have a label. The call is read-only, and fails with
+   * UNAVAILABLE unless it can read every partition.
+   */
+  lookupSessions: handleUnaryCall<LookupSessionsRequest, LookupSessionsResponse>;
+  /** Changes the attributes or the idle timeout of an active session. */
   updateSession: handleUnaryCall<UpdateSessionRequest, UpdateSessionResponse>;
   /**
    * Replaces a session's token. The session keeps its id and absolute deadline, unless
@@ -8184,7 +8530,26 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListSessionsResponse) => void,
   ): ClientUnaryCall;
-  /** Changes the attributes of an active session. */
+  /**
+   * Returns the active and ended sessions that have a label. The call is read-only, and fails with
+   * UNAVAILABLE unless it can read every partition.
+   */
+  lookupSessions(
+    request: LookupSessionsRequest,
+    callback: (error: ServiceError | null, response: LookupSessionsResponse) => void,
+  ): ClientUnaryCall;
+  lookupSessions(
+    request: LookupSessionsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: LookupSessionsResponse) => void,
+  ): ClientUnaryCall;
+  lookupSessions(
+    request: LookupSessionsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: LookupSessionsResponse) => void,
+  ): ClientUnaryCall;
+  /** Changes the attributes or the idle timeout of an active session. */
   updateSession(
     request: UpdateSessionRequest,
     callback: (error: ServiceError | null, response: UpdateSessionResponse) => void,

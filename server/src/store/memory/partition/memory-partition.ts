@@ -13,6 +13,7 @@ import { ExpiringMap } from "./expiring-map.js";
 import type { HeldIncident } from "./held-incident.js";
 import { IdempotencyRecords } from "./idempotency-records.js";
 import { ImportMappings } from "./import-mappings.js";
+import { LabelIndex } from "./label-index.js";
 import { MemoryLog, type NewEvent } from "./memory-log.js";
 import {
   type MemoryRecord,
@@ -81,6 +82,7 @@ export class MemoryPartition {
   /** For each provider index, the provider's time of the latest logout. */
   readonly providerLogouts = new ExpiringMap<number>();
   readonly records = new Map<string, MemoryRecord>();
+  readonly labels = new LabelIndex();
   readonly queue = new ReapQueue();
   readonly counts = new TenantCounts();
   readonly statistics = new MemoryStatistics(this.counts);
@@ -203,6 +205,7 @@ export class MemoryPartition {
   /** Adds a new session to the records, its subject's index and the reaper's queue. */
   add(record: MemoryRecord): void {
     this.records.set(record.sessionId, record);
+    this.labels.add(record);
     this.counts.add(record.tenantKey);
     this.statistics.countCreation(record, this.now());
     if (record.subjectKey !== undefined) {
@@ -260,6 +263,7 @@ export class MemoryPartition {
   /** Deletes a record that is already marked as ended. */
   delete(record: MemoryRecord): void {
     this.records.delete(record.sessionId);
+    this.labels.remove(record);
     this.queue.delete(record.sessionId);
     this.unindex(record);
   }

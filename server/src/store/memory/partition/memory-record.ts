@@ -21,7 +21,13 @@ export interface MemoryRecord {
   readonly clientKey: string;
   readonly device: CreateCommand["device"];
   readonly policy: SessionPolicy;
-  readonly idleTimeoutMs: number;
+  readonly labelDigest: string | undefined;
+  idleTimeoutMs: number;
+  /**
+   * The ceiling of the idle timeout. It is undefined while the session has its policy's timeout,
+   * and Infinity after an update changed the timeout of a session without a ceiling.
+   */
+  maxIdleTimeoutMs: number | undefined;
   readonly touchIntervalMs: number;
   readonly createdAtMs: number;
   readonly absoluteDeadlineMs: number;

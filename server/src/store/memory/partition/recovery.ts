@@ -1,5 +1,5 @@
 import type { SessionEnd, ValidationOutcome } from "../../../session/outcome.js";
-import { nextDeadlineMs } from "../../../session/rules/liveness.js";
+import { idleLimitMs, nextDeadlineMs } from "../../../session/rules/liveness.js";
 import { isReuse } from "../../../session/rules/token-reuse.js";
 import type { CreateCommand, CreateResult } from "../../commands/create-session.js";
 import type { MemoryPartition } from "./memory-partition.js";
@@ -80,6 +80,12 @@ export function isRevoked(
 export function inherit(latest: MemoryRecord, recovered: MemoryRecord): MemoryRecord {
   return {
     ...latest,
+    labelDigest: recovered.labelDigest,
+    // A session with an idle timeout of its own keeps it, and its ceiling.
+    ...(recovered.maxIdleTimeoutMs !== undefined && {
+      idleTimeoutMs: Math.min(idleLimitMs(latest), recovered.idleTimeoutMs),
+      maxIdleTimeoutMs: recovered.maxIdleTimeoutMs,
+    }),
     createdAtMs: recovered.createdAtMs,
     issued: recovered.issued,
     issuedFirst: recovered.issuedFirst,

@@ -37,6 +37,8 @@ export interface KeySpace {
   session(partition: number, sessionId: string): string;
   /** The key of the index of a subject's session ids. `subject` is the subject's digest. */
   index(partition: number, subject: string): string;
+  /** The key of the index of the session ids that have a label. `label` is the label's digest. */
+  label(partition: number, label: string): string;
   /**
    * Returns the digest that represents a tenant in Redis. It does not use `this`, so it can be
    * passed as a callback.
@@ -71,6 +73,7 @@ export function createKeySpace(namespace: string): KeySpace {
     head: (partition) => `${prefix(partition)}head`,
     session: (partition, sessionId) => `${prefix(partition)}s:${sessionId}`,
     index: (partition, subject) => `${prefix(partition)}u:${subject}`,
+    label: (partition, label) => `${prefix(partition)}l:${label}`,
     tenant: createTenantDigests(),
     notificationChannel: `${namespace}nudge`,
   };
