@@ -1,7 +1,7 @@
 import type { ServerResponse } from "node:http";
+import type { Readable } from "node:stream";
 
-type Output = "writeHead" | "write" | "end";
-type Method = (this: ServerResponse, ...given: unknown[]) => unknown;
+import { callbackOf, HeldOutput, type Method, type Output, refuseLate } from "./held-output.js";
 
 /** The work that a response waits for. */
 interface Hold {
@@ -13,7 +13,9 @@ interface Hold {
 
 /** The headers that describe the discarded response, and would be wrong for an error page. */
 const DESCRIBES_RESPONSE =
-  /^(?:content-(?!security)|(?:cache-control|etag|expires|last-modified|location|transfer-encoding)$)/;
+  /^(?:content-(?!security)|(?:cache-control|etag|expires|last-modified|location|trailer|transfer-encoding)$)/;
+
+const OUTPUTS: readonly Output[] = ["writeHead", "flushHeaders", "write", "end"];
 
 /**
  * Delays a response while `prepare` runs. The authority issues the token, so the headers cannot be
@@ -23,8 +25,12 @@ export class HeldResponse {
   readonly #response: ServerResponse;
   readonly #hold: Hold;
   readonly #original: Record<Output, Method>;
-  /** The delayed calls, while the response is held. A stream stops at the first `false`. */
-  #queue: [Output, unknown[]][] | undefined;
+  /** The streams that were piped to the response. */
+  readonly #sources: Readable[] = [];
+  /** The delayed calls, while the response is held. */
+  #held: HeldOutput | undefined;
+  /** True if the headers or the end were held after `prepare` last started. */
+  #isPrepareDue = false;
   #phase: "unsent" | "streaming" | "ended" | "failed" = "unsent";
 
   /** Wraps the response's output methods. */
@@ -34,49 +40,79 @@ export class HeldResponse {
 
   private constructor(response: ServerResponse, hold: Hold) {
     const methods = response as unknown as Record<Output, Method>;
+    const { writeHead, flushHeaders, write, end } = methods;
     this.#response = response;
     this.#hold = hold;
-    this.#original = { writeHead: methods.writeHead, write: methods.write, end: methods.end };
-    for (const output of ["writeHead", "write", "end"] as const) {
-      methods[output] = (...given) => this.#call(output, given);
-    }
+    this.#original = { writeHead, flushHeaders, write, end };
+    for (const output of OUTPUTS) methods[output] = (...given) => this.#call(output, given);
+    response.on("pipe", (source) => this.#sources.push(source));
   }
 
   #call(output: Output, given: unknown[]): unknown {
-    const heldResult = output === "write" ? false : this.#response;
-    // Like express-session, ignore a second end, for which Node would emit an unhandled error. Other
-    // calls must pass after the release, because the original `end` may make them.
-    const isLate = this.#phase === "ended" && (output === "end" || this.#isHeld());
-    if (this.#phase === "failed" || isLate) return heldResult;
-    if (this.#queue !== undefined) {
-      // Middleware such as `compression` calls `writeHead` for as long as no header has been sent.
-      if (output !== "writeHead") this.#queue.push([output, given]);
-      return heldResult;
+    if (output === "flushHeaders" && this.#phase === "unsent" && !this.#response.headersSent) {
+      // Later middleware such as `compression` must see the head before it sees the body.
+      this.#response.writeHead(this.#response.statusCode);
     }
-    const isDue = this.#phase === "unsent" || (this.#phase === "streaming" && output === "end");
-    if (isDue) this.#phase = output === "end" ? "ended" : "streaming";
-    const work = isDue ? this.#hold.prepare() : undefined;
-    if (work === undefined) return this.#original[output].apply(this.#response, given);
-    this.#wait(work, [output, given]).catch((error: unknown) => {
-      this.#fail(error);
-    });
-    return heldResult;
+    const phase = this.#phase;
+    if (phase === "failed") return output === "write" ? false : this.#response;
+    if (phase === "ended" && output === "end") return this.#endAgain(given);
+    // Calls must pass after the end too, because the original `end` may make them.
+    if (phase !== "unsent" && output !== "end") return this.#pass(output, given);
+    this.#phase = output === "end" ? "ended" : "streaming";
+    try {
+      if (this.#held === undefined) this.#prepare();
+      else this.#isPrepareDue = true;
+      return this.#pass(output, given);
+    } catch (error) {
+      // The arguments were invalid, and an error handler must still be able to respond.
+      this.#phase = this.#response.headersSent ? "streaming" : "unsent";
+      throw error;
+    }
   }
 
-  async #wait(work: Promise<void>, first: [Output, unknown[]]): Promise<void> {
+  #pass(output: Output, given: unknown[]): unknown {
+    return this.#held === undefined
+      ? this.#original[output].apply(this.#response, given)
+      : this.#held.add(output, given);
+  }
+
+  /** Like express-session, emits no error for a second end, because it would end the process. */
+  #endAgain(given: unknown[]): ServerResponse {
     const response = this.#response;
-    const queue = (this.#queue = [first]);
-    const restore = response.headersSent ? undefined : freezeHead(response);
-    await work.finally(restore);
-    this.#queue = undefined;
-    this.#original[first[0]].apply(response, first[1]);
-    for (const [output, given] of queue.slice(1)) this.#call(output, given);
-    const isBlocked = queue.some(([output]) => output === "write");
-    if (isBlocked && !this.#isHeld() && !response.writableNeedDrain) response.emit("drain");
+    const callback = callbackOf(given);
+    if (callback === undefined) return response;
+    if (given[0] && given[0] !== callback) refuseLate("end", given, () => undefined);
+    else if (response.writableFinished) this.#original.end.call(response, callback);
+    else response.once("finish", callback);
+    return response;
   }
 
-  #isHeld(): boolean {
-    return this.#queue !== undefined;
+  #prepare(): void {
+    const work = this.#hold.prepare();
+    if (work === undefined) return;
+    const held = (this.#held = new HeldOutput(this.#response, this.#original));
+    void this.#wait(work, held);
+  }
+
+  async #wait(first: Promise<void>, held: HeldOutput): Promise<void> {
+    try {
+      try {
+        await first;
+        while (this.#isPrepareDue) {
+          this.#isPrepareDue = false;
+          await this.#hold.prepare();
+        }
+      } finally {
+        this.#held = undefined;
+        held.restore();
+      }
+      held.send();
+    } catch (error) {
+      held.discard(error);
+      this.#fail(error);
+    } finally {
+      held.closeIfRequested();
+    }
   }
 
   #fail(error: unknown): void {
@@ -86,6 +122,7 @@ export class HeldResponse {
       // An incomplete response is the only way left to report the failure to the client.
       response.destroy();
     } else {
+      for (const source of this.#sources) (source as Partial<Readable>).unpipe?.(response);
       // Bypass later middleware such as `compression`, which regards the response as finished.
       Object.assign(response, this.#original, { statusCode: 500, statusMessage: "" });
       for (const name of response.getHeaderNames()) {
@@ -95,26 +132,15 @@ export class HeldResponse {
       response.on("error", () => undefined);
     }
     this.#hold.onError(error);
+    if (!response.headersSent) this.#reserveForErrorPage();
   }
-}
 
-/** Makes the status and headers behave as if they had been sent. Returns a function that ends this. */
-function freezeHead(response: ServerResponse): () => void {
-  const { statusCode, statusMessage } = response;
-  const own = Object.getOwnPropertyDescriptor(response, "setHeader");
-  Object.defineProperties(response, {
-    headersSent: { value: true, configurable: true },
-    setHeader: { value: refuseHeader, configurable: true },
-  });
-  return () => {
-    Reflect.deleteProperty(response, "headersSent");
-    if (own === undefined) Reflect.deleteProperty(response, "setHeader");
-    else Object.defineProperty(response, "setHeader", own);
-    Object.assign(response, { statusCode, statusMessage });
-  };
-}
-
-function refuseHeader(): never {
-  const error = new Error("Cannot set headers after they are sent to the client");
-  throw Object.assign(error, { code: "ERR_HTTP_HEADERS_SENT" });
+  /** Drops the failed handler's writes until an asynchronous error handler has begun its page. */
+  #reserveForErrorPage(): void {
+    const response = this.#response;
+    const methods = response as unknown as Record<Output, Method>;
+    const { write } = methods;
+    methods.write = (...given) =>
+      (response.headersSent || response.hasHeader("content-type")) && write.apply(response, given);
+  }
 }
