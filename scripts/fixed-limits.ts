@@ -17,6 +17,14 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Items in `BatchValidateSessions`", 256],
     ["Items in `TouchSessions`", 1000],
     ["Page size of `ListSessions`", 500],
+    ["Length of a label", 1024, "bytes"],
+  ],
+  "rpc/session/lookup-sessions.ts": [
+    ["Sessions in a `LookupSessions` response", 100],
+    ["Sessions with one label that `LookupSessions` reads in each partition", 500],
+  ],
+  "rpc/session/update-session.ts": [
+    ["Idle timeout that `UpdateSession` can set", 400 * DAY_MS, "ms"],
   ],
   "rpc/session/list-sessions.ts": [
     ["Session data in a page of `ListSessions`", 3_500_000, "bytes"],

@@ -79,6 +79,19 @@ describe("the Redis keys of a deployment", () => {
     }
   });
 
+  it("include a label's index until the last of its records expires or is deleted", async () => {
+    const { redis, keys } = harness;
+    const labelDigest = "label";
+    const longer = await world.create({ labelDigest, policy: { absoluteTimeoutMs: 7_200_000 } });
+    await world.create({ labelDigest, policy: { absoluteTimeoutMs: 3_600_000 } });
+    const index = keys.label(PARTITION, labelDigest);
+
+    const expiresAt = await redis.pexpiretime(keys.session(PARTITION, longer.sessionId));
+    expect(await redis.pexpiretime(index)).toBe(expiresAt);
+    await world.reapAt(86_400_000);
+    expect(await redis.exists(index)).toBe(0);
+  });
+
   it("total nine after one session is created, and only one has the session id in its name", async () => {
     const { sessionId } = await world.create();
 

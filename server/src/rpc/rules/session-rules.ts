@@ -55,13 +55,15 @@ const TOUCH_ITEMS_MAX = 1000;
 const PAGE_SIZE_MAX = 500;
 /** The maximum size of an attribute key, in UTF-8 bytes. */
 const ATTRIBUTE_KEY_BYTES_MAX = 128;
+/** The maximum size of a label, in UTF-8 bytes. */
+const LABEL_BYTES_MAX = 1024;
 /** The size limits of a required tenant id. */
 export const TENANT_BYTES = { bytesMin: 1, bytesMax: 128 };
 /** The size limit of a client id, device id or origin. */
 export const NAME_BYTES = { bytesMax: 128 };
 /** The size limit of an IP address string. */
 export const IP_BYTES = { bytesMax: 64 };
-const LABEL_BYTES = { bytesMax: 1024 };
+const LABEL_BYTES = { bytesMax: LABEL_BYTES_MAX };
 const AGENT_BYTES = { bytesMax: 512 };
 const AAL = { min: 0, max: 3 };
 

@@ -16,7 +16,7 @@ import type { SessionEnvironment } from "./session-environment.js";
  * and without another round trip. A lookup is much rarer, and reads all partitions.
  */
 
-/** The maximum number of sessions in a response. */
+/** The maximum number of sessions in a response. The largest sessions then take 3.2 MiB. */
 const LOOKUP_SESSIONS_MAX = 100;
 /** The maximum number of index entries that a lookup reads in one partition. */
 const LOOKUP_SCAN_MAX = 500;

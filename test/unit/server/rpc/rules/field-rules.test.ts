@@ -9,6 +9,7 @@ import {
   BATCH_RULES,
   GET_RULES,
   LIST_RULES,
+  LOOKUP_RULES,
   timedRules,
   TOUCH_ITEM_RULES,
   TOUCH_RULES,
@@ -81,6 +82,11 @@ const SUBJECTS: readonly Subject[] = [
     name: "ListSessions",
     table: LIST_RULES,
     valid: ListSessionsRequest.create({ tenantId: "t", subject: "s" }),
+  },
+  {
+    name: "LookupSessions",
+    table: LOOKUP_RULES,
+    valid: { tenantId: "t", clientId: "", label: "l" },
   },
   {
     name: "UpdateSession",
