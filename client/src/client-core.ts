@@ -125,6 +125,10 @@ export class ClientCore {
     };
   }
 
+  countWithheld(): void {
+    this.#counters.withheldCookies += 1;
+  }
+
   status(): ClientStatus {
     return readStatus(
       {

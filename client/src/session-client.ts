@@ -47,6 +47,7 @@ import { READY, type ReadyOptions } from "./options/ready-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
 import type { ClientStatus, CompleteStatus } from "./reporting/client-status.js";
 import type { ValidateOptions } from "./validating/validate-options.js";
+import { COUNT_WITHHELD } from "./validating/validation-counters.js";
 import type { TenantScope } from "./validating/validation-input.js";
 import type { CompleteValidation, Validation } from "./validating/validation.js";
 import type { WatchEvent } from "./watching/watch-event.js";
@@ -474,6 +475,10 @@ class AuthorityClient implements SessionClient {
 
   async close(): Promise<void> {
     await this.#core.close();
+  }
+
+  [COUNT_WITHHELD](): void {
+    this.#core.countWithheld();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

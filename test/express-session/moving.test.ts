@@ -1,34 +1,9 @@
-import { session } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
-import { expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
-import { connect } from "../web/site.js";
-import { startApplication } from "./application.js";
-import { openShop } from "./shop.js";
-import { Visitor } from "./visitor.js";
+import { call, changing, collectWarnings, openBoth } from "./shop.js";
 
 const DAY_MS = 86_400_000;
-
-/** Starts the application with express-session and with its replacement, on one store. */
-async function openBoth(cookie = {}) {
-  const { authority, sessions, stored } = await openShop();
-  const store = new expressSession.MemoryStore();
-  const options = {
-    secret: ["new", "old"],
-    store,
-    cookie,
-    resave: false,
-    saveUninitialized: false,
-  };
-  const old = await startApplication(expressSession({ ...options, secret: "old" }));
-  const current = await startApplication(session(connect(authority.address), options));
-  const visitor = new Visitor([old]);
-  async function at(instance: typeof old, path = "/", who = visitor) {
-    who.instances = [instance];
-    return await who.open(path);
-  }
-  return { sessions, store, old, current, visitor, at, stored: () => stored(visitor) };
-}
 
 it("moves a session with its data and id, once for concurrent requests", async () => {
   const { sessions, current, visitor, at } = await openBoth();
@@ -49,7 +24,7 @@ it("moves a session with its data and id, once for concurrent requests", async (
 });
 
 it("keeps the lifetime, and the old record alive", async () => {
-  const { store, current, visitor, at, stored } = await openBoth({ maxAge: 7 * DAY_MS });
+  const { oldStore: store, current, visitor, at, stored } = await openBoth({ cookie: { maxAge: 7 * DAY_MS } });
   const { id } = await visitor.logIn(7);
   await at(current);
   const touch = vi.spyOn(store, "touch");
@@ -107,7 +82,7 @@ it("does not move a session again after its revocation", async () => {
 });
 
 it("does not read the old store for a forged cookie", async () => {
-  const { store, current, visitor, at } = await openBoth();
+  const { oldStore: store, current, visitor, at } = await openBoth();
   const { id } = await visitor.logIn(7);
   visitor.jar.setCookieSync(
     `connect.sid=s:${id}.${"A".repeat(43)}; Path=/`,
@@ -119,7 +94,7 @@ it("does not read the old store for a forged cookie", async () => {
 });
 
 it("reports a failure of the old store, and loses nothing", async () => {
-  const { store, current, visitor, at } = await openBoth();
+  const { oldStore: store, current, visitor, at } = await openBoth();
   await visitor.logIn(7);
   vi.spyOn(store, "get").mockImplementationOnce((_id, done) => {
     done(new Error("store is down"));
@@ -134,13 +109,196 @@ it("warns about a session that is too large to move, and lets its user log in ag
   const { current, visitor, at } = await openBoth();
   await visitor.open(`/set?cart=${"x".repeat(9_000)}`);
   await visitor.logIn(7);
-  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
-  onTestFinished(() => {
-    warn.mockRestore();
-  });
+  const warnings = collectWarnings();
 
   expect((await at(current, "/", visitor)).user).toBeUndefined();
 
   expect(await visitor.logIn(7)).toMatchObject({ user: { id: 7 } });
-  expect(String(warn.mock.calls[0]?.[0])).toMatch(/could not move a session.*max_attribute_bytes/);
+  expect(warnings[0]).toMatch(/could not move a session.*max_attribute_bytes/);
+});
+
+describe("a late request with only the old cookie", () => {
+  async function openLate() {
+    const both = await openBoth({ saveUninitialized: true });
+    await both.visitor.logIn(7);
+    const late = both.visitor.copy();
+    await both.at(both.current);
+    late.instances = [both.current];
+    both.clock.shiftMs = 61_000;
+    return { ...both, late };
+  }
+
+  it.each([
+    ["over plain HTTP", { "x-forwarded-proto": "http" }],
+    ["without a sign of HTTPS", { "x-forwarded-proto": "" }],
+    ["from another site's form", { "sec-fetch-site": "cross-site" }],
+    ["from another site's frame", { "sec-fetch-site": "cross-site", "sec-fetch-dest": "iframe" }],
+    ["with a foreign Origin", { origin: "https://id.example" }],
+  ])("%s has no session, sets no cookie and ends nothing", async (_name, headers) => {
+    const { sessions, visitor, late } = await openLate();
+
+    const read = await late.send("/", { headers });
+    const written = await late.send("/set?cart=hat", { headers });
+
+    expect(await read.json()).not.toHaveProperty("user");
+    expect([written.status, read.headers.getSetCookie(), written.headers.getSetCookie()]).toEqual([
+      302,
+      [],
+      [],
+    ]);
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
+    expect(sessions.status().counters.withheldCookies).toBe(2);
+  });
+
+  it.each([[{}], [{ "sec-fetch-site": "cross-site", "sec-fetch-dest": "document" }]])(
+    "that would have had the new one (%j) revokes the session as stolen",
+    async (headers) => {
+      const { late, stored } = await openLate();
+
+      await late.send("/", { headers });
+
+      expect(await stored()).toMatchObject({ ended: { reason: "token-reuse" } });
+    },
+  );
+
+  it("can log in, which ends the earlier session", async () => {
+    const { late, stored } = await openLate();
+
+    const headers = { "sec-fetch-site": "cross-site" };
+    await late.send("/login?username=8&password=right", { headers });
+
+    expect(await late.open()).toMatchObject({ user: { id: 8 } });
+    expect(await stored()).toMatchObject({ ended: { reason: "user-logout" } });
+  });
+});
+
+it("does not move a session in a request whose response cannot set the cookie", async () => {
+  const { clock, current, visitor } = await openBoth();
+  await visitor.logIn(7);
+  visitor.instances = [current];
+
+  const plain = await visitor.copy().send("/", { headers: { "x-forwarded-proto": "http" } });
+  clock.shiftMs = 61_000;
+
+  expect(plain.headers.getSetCookie()).toEqual([]);
+  expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
+});
+
+it('keeps a moved session if secure: "auto" gives each protocol its own cookie', async () => {
+  const both = await openBoth();
+  await both.visitor.logIn(7);
+  const plain = both.visitor.copy();
+  const auto = await both.start({ ...both.newOptions, proxy: true, cookie: { secure: "auto" } });
+  await both.at(auto);
+  both.clock.shiftMs = 61_000;
+
+  plain.instances = [auto];
+  await plain.send("/", { headers: { "x-forwarded-proto": "http" } });
+
+  expect(await both.at(auto)).toMatchObject({ user: { id: 7 } });
+});
+
+describe.each([{ touch: undefined }, { disableTouch: true }])("an old store with %o", (flaw) => {
+  async function openMoved() {
+    const oldStore = Object.assign(new expressSession.MemoryStore(), flaw);
+    const both = await openBoth({ cookie: { maxAge: 600_000 } }, undefined, oldStore as never);
+    const { id } = await both.visitor.logIn(7);
+    await both.at(both.current);
+    both.clock.shiftMs = 400_000;
+    await both.at(both.current, "/set?cart=hat");
+    return { ...both, id };
+  }
+
+  it("keeps the user logged in after the old record expires, and does not recreate it", async () => {
+    const { oldStore, id, clock, at, current } = await openMoved();
+    const set = vi.spyOn(oldStore, "set");
+
+    clock.shiftMs = 601_000;
+    oldStore.destroy(id);
+
+    expect(await at(current, "/set?cart=coat")).toMatchObject({ user: { id: 7 } });
+    expect(set).not.toHaveBeenCalled();
+  });
+
+  it("logs the user out if the record disappears earlier", async () => {
+    const { old, at, current } = await openMoved();
+
+    await at(old, "/logout");
+
+    expect((await at(current)).user).toBeUndefined();
+  });
+
+  it("learns a later expiry that an old instance has written", async () => {
+    const { oldStore, id, clock, at, current } = await openMoved();
+    const cookie = { originalMaxAge: 600_000, expires: new Date(Date.now() + 1_000_000) };
+    oldStore.set(id, { passport: { user: 7 }, cookie } as never);
+    await at(current);
+
+    clock.shiftMs = 700_000;
+    oldStore.destroy(id);
+
+    expect((await at(current)).user).toBeUndefined();
+  });
+});
+
+it("extends the old record at once when maxAge grows", async () => {
+  const { oldStore, visitor, at, current } = await openBoth({ cookie: { maxAge: 60_000 } }, (app) => {
+    app.get("/remember", changing((request) => (request.session.cookie.maxAge = DAY_MS)));
+  });
+  await visitor.logIn(7);
+  await at(current);
+  const touch = vi.spyOn(oldStore, "touch");
+
+  await visitor.send("/remember");
+
+  expect(touch.mock.lastCall?.[1].cookie.maxAge).toBe(DAY_MS);
+});
+
+it("lets a Passport user without an id stay logged in and sign out", async () => {
+  const { oldStore, visitor, at, current } = await openBoth({}, (app) => {
+    app.get("/old", changing((request) => Reflect.set(request.session, "passport", { user: { name: "ada" } })));
+  });
+  await visitor.open("/old");
+  const thief = visitor.copy();
+  const warnings = collectWarnings();
+
+  expect(await at(current, "/set?cart=hat")).toMatchObject({ user: { id: { name: "ada" } } });
+  expect((await at(current, "/logout")).user).toBeUndefined();
+
+  expect((await at(current, "/", thief)).user).toBeUndefined();
+  expect(Object.keys(Reflect.get(oldStore, "sessions") as object)).toEqual([]);
+  expect(warnings).toEqual([expect.stringContaining("pass a `subject` function")]);
+  expect(await visitor.read("/old")).toMatch(/^500 .*Pass a `subject` function/);
+});
+
+it.each([
+  ["of 80 characters", { name: "n".repeat(80) }, `__Host-coatcheck-${"n".repeat(80)}`],
+  ["with punctuation", { name: "app+sid" }, "__Host-coatcheck-app+sid"],
+  ["that must stay", { name: "__session", exactName: true }, "__session"],
+])("moves a session whose cookie has a name %s", async (_name, options, name) => {
+  const { visitor, at, current } = await openBoth(options, (app) => {
+    app.get("/end", changing((request) => call(request, "destroy")));
+  });
+  await visitor.logIn(7);
+  await at(current);
+  const only = visitor.copy();
+  only.jar.removeAllCookiesSync();
+  only.jar.setCookieSync(String(visitor.cookie(name)), "https://shop.example");
+
+  expect(await only.open()).toMatchObject({ user: { id: 7 } });
+  await only.open("/end");
+
+  expect([only.cookie(name), (await visitor.open()).user]).toEqual([undefined, undefined]);
+});
+
+it("does not move a session again under a subject that was added later", async () => {
+  const both = await openBoth();
+  await both.visitor.open("/set?userId=ada&cart=coat");
+  await both.at(both.current);
+  const later = await both.start({ ...both.newOptions, subject: (values) => values["userId"] });
+  await both.sessions.revokeSubject("ada");
+
+  for (const instance of [later, later, both.old]) {
+    expect((await both.at(instance)).cart).toBeUndefined();
+  }
 });

@@ -1,20 +1,9 @@
 import { session, type SessionOptions } from "@coatcheck/client/express-session";
 import supertest from "supertest";
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, it } from "vitest";
 
 import { connect } from "../web/site.js";
-import { openShop } from "./shop.js";
-
-function collectWarnings(): string[] {
-  const warnings: string[] = [];
-  const spy = vi.spyOn(process, "emitWarning").mockImplementation((text) => {
-    warnings.push(String(text));
-  });
-  onTestFinished(() => {
-    spy.mockRestore();
-  });
-  return warnings;
-}
+import { collectWarnings, openShop } from "./shop.js";
 
 it.each<[SessionOptions, string]>([
   [{ resave: true }, "resave: true, because"],
@@ -46,6 +35,10 @@ it.each<[SessionOptions, string]>([
   [
     { name: "__Host-sid", cookie: { sameSite: true } },
     "__Host-coatcheck-sid=…; Path=/; HttpOnly; Secure; SameSite=Strict",
+  ],
+  [
+    { name: "__session", exactName: true },
+    "__session=…; Path=/; HttpOnly; Secure; SameSite=Lax",
   ],
   [
     { cookie: { domain: "Shop.example" } },

@@ -1,25 +1,11 @@
-import { promisify } from "node:util";
-
 import { sessionIdOf } from "@coatcheck/client";
-import type { Request, RequestHandler } from "express";
+import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
 import { ShiftedClock } from "../support/shifted-clock.js";
-import { openShop, pause } from "./shop.js";
+import { call, changing, openShop, pause, renew } from "./shop.js";
 
 const DAY_MS = 86_400_000;
-
-/** Returns a route that changes the session and then redirects to the home page. */
-function changing(change: (request: Request) => unknown): RequestHandler {
-  return async (request, response) => {
-    await change(request);
-    response.redirect("/");
-  };
-}
-
-async function call(request: Request, method: "save" | "reload" | "regenerate" | "destroy") {
-  await promisify((done: (error?: Error) => void) => request.session[method](done))();
-}
 
 describe("with Passport and connect-flash", () => {
   it("shows a flash message once", async () => {
@@ -142,14 +128,7 @@ describe("the subject", () => {
           Promise.resolve(request.path === "/login" ? { aal: 2, provider } : undefined),
       },
       (app) => {
-        app.get(
-          "/renew",
-          changing(async (request) => {
-            const values = Object.fromEntries(Object.entries(request.session));
-            await call(request, "regenerate");
-            Object.assign(request.session, values);
-          }),
-        );
+        app.get("/renew", changing(renew));
       },
     );
     await visitor.logIn(7);
@@ -195,14 +174,7 @@ describe("concurrent requests", () => {
     ["another user", (request) => Object.assign(request.session, { passport: { user: 8 } })],
     ["a longer lifetime", (request) => (request.session.cookie.maxAge = 30 * DAY_MS)],
     ["a reload", (request) => call(request, "reload")],
-    [
-      "a regeneration that copies the data",
-      async (request) => {
-        const values = Object.fromEntries(Object.entries(request.session));
-        await call(request, "regenerate");
-        Object.assign(request.session, values);
-      },
-    ],
+    ["a regeneration that copies the data", renew],
   ])("cannot bring back a revoked session by %s", async (_name, change) => {
     const slow = pause();
     const { visitor, sessions } = await openShop({}, (app) => {
@@ -272,7 +244,7 @@ describe("a request that overlaps a new login", () => {
 
     const responses = await Promise.all([1, 2, 3, 4].map(() => visitor.send("/remember")));
 
-    expect(responses.flatMap(({ headers }) => headers.getSetCookie())).toHaveLength(1);
+    expect(responses.map(({ status }) => status)).toEqual([302, 302, 302, 302]);
     expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
   });
 });

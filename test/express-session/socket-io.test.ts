@@ -1,3 +1,4 @@
+import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
 
 import { session } from "@coatcheck/client/express-session";
@@ -6,6 +7,7 @@ import { Server } from "socket.io";
 import { io as dial } from "socket.io-client";
 import { expect, it, onTestFinished } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
 import { connect } from "../web/site.js";
 import { startApplication } from "./application.js";
 import { openShop } from "./shop.js";
@@ -52,3 +54,36 @@ it.each(["polling", "websocket"])(
     expect((await sessions.list("7")).sessions).toEqual([]);
   },
 );
+
+it("shows the user to express-socket.io-session, which saves a change and survives an outage", async () => {
+  const { authority, visitor, stored } = await openShop();
+  await visitor.logIn(7);
+  const sessions = connect(authority.address);
+  const server = await startApplication(session(sessions));
+  const share = createRequire(import.meta.url)("express-socket.io-session") as (
+    ...given: unknown[]
+  ) => () => void;
+  new Server(server).use(share(session(sessions), { autoSave: true })).on("connection", (socket) => {
+    socket.on("add", (cart: string, reply: (passport: unknown) => void) => {
+      const values = Reflect.get(socket.handshake, "session") as Record<string, unknown>;
+      values["cart"] = cart;
+      reply(values["passport"]);
+    });
+  });
+  async function add(cart: string): Promise<unknown> {
+    const client = dial(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, {
+      extraHeaders: { cookie: `__Host-session=${visitor.token ?? ""}`, "x-forwarded-proto": "https" },
+      forceNew: true,
+    });
+    onTestFinished(() => {
+      client.close();
+    });
+    return await client.emitWithAck("add", cart);
+  }
+
+  expect(await add("coat")).toEqual({ user: 7 });
+  await eventually(async () => (await stored()).attributes.get("cart") === "coat");
+
+  await sessions.close();
+  expect(await add("hat")).toBeNull();
+});

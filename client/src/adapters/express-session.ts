@@ -5,6 +5,8 @@ import type { Request } from "express";
 import { HeldResponse } from "../express-session/held-response.js";
 import { readSessionOptions, type SessionOptions } from "../express-session/options.js";
 import { SessionLoader } from "../express-session/session-loader.js";
+import { unavailableSession } from "../express-session/session-object.js";
+import { directoryOf, storeFor, storeOfTenant } from "../express-session/session-store.js";
 import { SessionTracker } from "../express-session/session-tracker.js";
 import type { SessionClient } from "../session-client.js";
 import { useDictionaryMode } from "../web/dictionary-mode.js";
@@ -16,12 +18,14 @@ export type {
   OldStore,
   SessionCookieOptions,
   SessionOptions,
+  SessionStoreOptions,
 } from "../express-session/options.js";
 export type { SessionValues } from "../express-session/session-data.js";
+export { SessionStore, type StoreCallback } from "../express-session/session-store.js";
 // This also declares the type of `request.coatcheck`.
 export { relayFormPost, SessionRefusal } from "./express.js";
 
-/** The middleware that sets `request.session`, `request.sessionID` and `request.coatcheck`. */
+/** The middleware that sets a request's `session`, `sessionID`, `sessionStore` and `coatcheck`. */
 export type SessionMiddleware = (
   request: IncomingMessage,
   response: ServerResponse,
@@ -34,7 +38,9 @@ export type SessionMiddleware = (
  * The service needs the roles `validator`, `issuer` and `revoker`.
  */
 export function session(sessions: SessionClient, given: SessionOptions = {}): SessionMiddleware {
-  const loader = new SessionLoader(sessions, readSessionOptions(given));
+  const options = readSessionOptions(given);
+  const store = storeFor(sessions, options);
+  const loader = new SessionLoader(sessions, options, directoryOf(store));
 
   async function attach(
     request: Request,
@@ -44,8 +50,10 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
     useDictionaryMode(request);
     useDictionaryMode(response);
     const loaded = await loader.load(request, response);
-    const { visit } = loaded;
+    const { visit, state } = loaded;
     request.coatcheck = visit.coatcheck;
+    const sessionStore = options.tenantId ? storeOfTenant(store, state.sessions) : store;
+    Reflect.set(request, "sessionStore", sessionStore);
     const tracker = new SessionTracker(loaded);
     if (!isHttpResponse(response)) {
       // A WebSocket handshake has no response to hold, so its handlers must call `save`.
@@ -71,7 +79,12 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
         .then(() => {
           next();
         })
-        .catch(next);
+        .catch((error: unknown) => {
+          // express-socket.io-session ignores the error, and throws later if there is no session.
+          if (!("socket" in (request as object)))
+            Reflect.set(request, "session", unavailableSession(error));
+          next(error);
+        });
   };
 }
 

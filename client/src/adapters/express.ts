@@ -73,6 +73,7 @@ export function coatcheck(
       method,
       ipAddress,
       isTransport = false,
+      isEncrypted = false,
       header,
       onEnd,
     } = describeRequest(request, response);
@@ -82,6 +83,7 @@ export function coatcheck(
       // Socket.IO runs middleware outside Express, on a request that has no `ip`.
       ipAddress: request.ip ?? ipAddress,
       isTransport,
+      isEncrypted,
       header,
       form: (): unknown => request.body,
       onEnd,

@@ -168,6 +168,7 @@ async function open(gate: SessionGate<Request>, request: Request, env: unknown) 
     native: request,
     method: request.method,
     ipAddress: nodeAddressOf(env),
+    isEncrypted: request.url.startsWith("https:"),
     header: headerReader(request),
     form: async () => await peekForm(request),
     onEnd: (listener) => {

@@ -1,5 +1,3 @@
-import { promisify } from "node:util";
-
 import type { Request } from "express";
 
 import { SessionAuthorityError } from "../base/errors.js";
@@ -8,15 +6,17 @@ import { unsignedId } from "../web/imported-cookie.js";
 import type { Secret } from "../web/signatures.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
 import { dateAfter } from "./cookie-lifetime.js";
+import { callStore, canTouch, expiryOf, readRecord } from "./old-records.js";
 import type { OldStore, SessionOptions } from "./options.js";
+import type { Reporter } from "./reporter.js";
 import { seal, unseal } from "./sealed-id.js";
 import {
   decodeSettings,
   encodeValues,
-  idleTimeoutOf,
+  lifetimeOf,
   POLICY,
   type SessionValues,
-  subjectOf,
+  subjectIfKnown,
   toAttributes,
   toDraft,
 } from "./session-data.js";
@@ -28,11 +28,14 @@ import {
 export class OldSessions {
   /** The secret of cookie-parser, which only requests reveal. */
   parserSecret: string | undefined;
+  readonly #store: OldStore | undefined;
   readonly #options: SessionOptions;
-  #hasWarned = false;
+  readonly #reporter: Reporter;
 
-  constructor(options: SessionOptions) {
+  constructor(store: OldStore | undefined, options: SessionOptions, reporter: Reporter) {
+    this.#store = store;
     this.#options = options;
+    this.#reporter = reporter;
   }
 
   get #secrets(): Secret[] {
@@ -46,7 +49,8 @@ export class OldSessions {
 
   /** Returns the id that a moved session has in the old store. */
   idOf(session: Session | undefined): string | undefined {
-    const sealed = decodeSettings(session?.attributes)?.oldId;
+    if (session === undefined) return undefined;
+    const sealed = decodeSettings(session.attributes)?.oldId;
     return sealed === undefined ? undefined : unseal(sealed, this.#secrets);
   }
 
@@ -55,26 +59,28 @@ export class OldSessions {
    * precedence. Returns true if the request should now be checked again without its token.
    */
   async move(state: VisitState<Request>): Promise<boolean> {
-    const options = this.#options;
-    const { store, policy = POLICY, clientId = "" } = options;
+    const store = this.#store;
     if (store === undefined) return false;
     const movedId = this.idOf(state.session);
-    if (movedId !== undefined) await this.#followOldRecord(state, store, movedId);
+    await this.follow(state);
     const id = mayMove(state) ? state.readOldCookie() : undefined;
-    const record = id === undefined || id === movedId ? undefined : await read(store, id);
-    if (id === undefined || record === undefined) return false;
+    const record = id === undefined || id === movedId ? undefined : await readRecord(store, id);
+    if (id === undefined || record === undefined || state.reach === "neither") return false;
 
     const draft = toDraft(record, id);
-    const subject = subjectOf(draft.values, options);
+    const subject = subjectIfKnown(draft.values, this.#options);
     if (state.session !== undefined && subject === "") return false;
+    if (subject === undefined) this.#reporter.warn(UNKNOWN_USER, "pass a `subject` function");
+    const { policy = POLICY, clientId = "" } = this.#options;
     const { deviceId = null, ...device } = state.binding;
+    const oldExpiresAtMs = canTouch(store) ? undefined : expiryOf(record);
     const importing = state.sessions.importSession(id, {
-      ...(subject === "" ? { anonymous: true } : { subject }),
+      ...(subject === undefined || subject === "" ? { anonymous: true } : { subject }),
       policy,
       clientId,
       device: { id: deviceId, ...device },
-      idleTimeoutMs: idleTimeoutOf(draft.maxAge),
-      attributes: toAttributes(draft, seal(id, this.#secrets)),
+      ...lifetimeOf(draft),
+      attributes: toAttributes(draft, { oldId: seal(id, this.#secrets), oldExpiresAtMs }),
     });
     try {
       return ["imported", "present"].includes(await orUnavailable(importing));
@@ -82,56 +88,77 @@ export class OldSessions {
       if (!(error instanceof SessionAuthorityError) || error.reason !== "invalid-field")
         throw error;
       // An error would lock the user out, even from the login page. The old record is untouched.
-      this.#reportUnmovable(error.message);
+      this.#reporter.warn(UNMOVABLE, error.message);
       return false;
     }
   }
 
-  /** Deletes the old record of a session, if it was moved. */
-  async destroy(session: Session | undefined): Promise<void> {
-    const { store } = this.#options;
-    const id = this.idOf(session);
-    if (store !== undefined && id !== undefined) await promisify(store.destroy.bind(store))(id);
+  /** Deletes old records. */
+  async destroy(...ids: readonly (string | undefined)[]): Promise<void> {
+    const store = this.#store;
+    for (const id of new Set(ids)) {
+      if (store !== undefined && id !== undefined)
+        await callStore((done) => store.destroy(id, done));
+    }
   }
 
-  #reportUnmovable(cause: string): void {
-    const message = "could not move a session from the old store, so its request has no session";
-    this.#options.logger?.warn(message, { cause });
-    if (!this.#hasWarned) process.emitWarning(`Coatcheck: ${message}: ${cause}`);
-    this.#hasWarned = true;
-  }
-
-  /** Keeps the old record alive, or ends the session if an old instance has logged the user out. */
-  async #followOldRecord(state: VisitState<Request>, store: OldStore, id: string): Promise<void> {
-    const { session, sessions, token = "", parts } = state;
-    const record = await read(store, id);
-    if (!record || subjectOf(encodeValues(record), this.#options) !== session?.subject) {
-      const why = { reason: "user-logout", initiatingEntity: "user" } as const;
-      await orUnavailable(sessions.revoke({ token }, why));
-      state.validation = { kind: "invalid", outcome: "revoked" };
-    } else if (store.touch !== undefined) {
-      const { maxAge = null } = decodeSettings(session.attributes) ?? {};
+  /** Keeps a moved session's old record alive, or ends the session after a logout at that record. */
+  async follow(state: VisitState<Request>): Promise<void> {
+    const { session, parts } = state;
+    const [store, id] = [this.#store, this.idOf(session)];
+    if (store === undefined || id === undefined || session === undefined) return;
+    const record = await readRecord(store, id);
+    const { maxAge = null, oldExpiresAtMs = Infinity } = decodeSettings(session.attributes) ?? {};
+    if (record === undefined) {
+      const hasExpired = !canTouch(store) && parts.clock.wallMs() >= oldExpiresAtMs;
+      if (!hasExpired) await revoke(state, "user-logout");
+    } else if ((subjectIfKnown(encodeValues(record), this.#options) ?? "") !== session.subject) {
+      await revoke(state, "user-logout");
+    } else if (canTouch(store)) {
       const expires = maxAge === null ? null : dateAfter(maxAge, parts.clock);
       const cookie = { ...(record["cookie"] as object), originalMaxAge: maxAge, maxAge, expires };
-      await promisify(store.touch.bind(store))(id, { ...record, cookie } as never);
+      await callStore((done) => store.touch?.(id, { ...record, cookie } as never, done));
+    } else if ((expiryOf(record) ?? Infinity) !== oldExpiresAtMs) {
+      await noteExpiry(state, session, record);
     }
   }
 }
 
+const UNMOVABLE = "could not move a session from the old store, so its request has no session";
+const UNKNOWN_USER = "moved a login whose user has no id, so revokeSubject cannot find it";
+
+/** Ends the request's session before its handler runs. */
+export async function revoke(
+  state: VisitState<Request>,
+  reason: "user-logout" | "security-policy",
+): Promise<void> {
+  const initiatingEntity = reason === "user-logout" ? "user" : "system";
+  const { sessions, token = "" } = state;
+  await orUnavailable(sessions.revoke({ token }, { reason, initiatingEntity }));
+  state.validation = { kind: "invalid", outcome: "revoked" };
+}
+
+/** Records the expiry of an old record that an old instance has written since the move. */
+async function noteExpiry(
+  { sessions }: VisitState<Request>,
+  { sessionId, attributes, version }: Session,
+  record: SessionValues,
+): Promise<void> {
+  const settings = { ...decodeSettings(attributes), oldExpiresAtMs: expiryOf(record) };
+  const set = { cookie: JSON.stringify(settings) };
+  try {
+    await sessions.update(sessionId, { set, expectedVersion: version, invalidateCaches: true });
+  } catch (error) {
+    // This request does not depend on it, and the next one tries again.
+    if (!(error instanceof SessionAuthorityError)) throw error;
+  }
+}
+
 /** False if the request belongs to a logged-in user, or to a session that may still be live. */
-function mayMove({ validation, cookies }: VisitState<Request>): boolean {
-  if (cookies === undefined) return false;
+function mayMove(state: VisitState<Request>): boolean {
+  const { validation, cookies } = state;
+  if (cookies === undefined || cookies.hasHiddenSession) return false;
   if (validation.kind !== "invalid")
     return validation.kind === "valid" && validation.session.subject === "";
   return validation.outcome !== "rotated" && validation.outcome !== "binding-mismatch";
-}
-
-async function read(store: OldStore, id: string): Promise<SessionValues | undefined> {
-  try {
-    return (await promisify(store.get.bind(store))(id)) ?? undefined;
-  } catch (error) {
-    // File-based stores report a missing session in this way.
-    if (Reflect.get(Object(error) as object, "code") === "ENOENT") return undefined;
-    throw error;
-  }
 }

@@ -5,7 +5,6 @@ import {
   callback,
   flag,
   type Kind,
-  matching,
   name,
   oneOf,
   text,
@@ -14,7 +13,7 @@ import {
 import { nested, readOptions, type Shape } from "../options/read-options.js";
 import type { CsrfOptions, GateOptions } from "../web/gate-options.js";
 import type { LoginOptions } from "../web/request-session.js";
-import type { CookieOptions } from "../web/session-cookies.js";
+import { cookieName, type CookieOptions } from "../web/session-cookies.js";
 import type { SessionValues } from "./session-data.js";
 
 /** The methods of an express-session store that are needed to move its sessions. */
@@ -23,8 +22,23 @@ export interface OldStore {
   get(id: string, done: (error: unknown, values?: SessionValues | null) => void): unknown;
   /** Deletes a session. */
   destroy(id: string, done: (error?: unknown) => void): unknown;
+  /** Writes a session. It is called only if your application calls `set` on the `SessionStore`. */
+  set?(id: string, values: never, done: (error?: unknown) => void): unknown;
   /** Extends a session's life. */
   touch?(id: string, values: never, done: (error?: unknown) => void): unknown;
+}
+
+/** The options of a `SessionStore`. */
+export interface SessionStoreOptions {
+  /** The store that you used with express-session. Each session moves at its next request. */
+  readonly oldStore?: OldStore;
+  /** The application's `clientId`. It is needed only in a process that has no middleware. */
+  readonly clientId?: string;
+  /**
+   * Set this to `true` if no live session was created by an SDK or authority without the index of
+   * `req.sessionID`. `destroy` then succeeds for an unknown id. Defaults to `false`.
+   */
+  readonly allIndexed?: boolean;
 }
 
 /** express-session's `cookie` option. */
@@ -53,7 +67,7 @@ export interface SessionCookieOptions {
 }
 
 /** The details of a login that the `login` option can add. */
-export type LoginDetails = Omit<LoginOptions, "subject" | "attributes" | "removeAttributes">;
+export type LoginDetails = Omit<LoginOptions, "subject" | "attributes" | "removeAttributes" | "label">;
 
 /** The gate's options that this adapter passes on. */
 type SharedOptions = Pick<
@@ -81,12 +95,20 @@ export interface SessionOptions extends SharedOptions {
   readonly csrf?: CsrfOptions<Request>;
   /** The policy of new sessions. Defaults to `"express-session"`. */
   readonly policy?: string;
-  /** The store that you used with express-session. Each session moves at its next request. */
+  /**
+   * A `SessionStore`, whose `oldStore` is the store that you used with express-session. Passing that
+   * store itself also moves its sessions, but causes a warning, because its methods cannot end them.
+   */
   readonly store?: OldStore | undefined;
   /** Verifies express-session's old cookies. Defaults to the secret of cookie-parser. */
   readonly secret?: string | Buffer | readonly (string | Buffer)[] | undefined;
   /** The name of express-session's old cookie. The new cookie's name is derived from it. */
   readonly name?: string | undefined;
+  /**
+   * Gives the new cookie exactly `name`, for a host that forwards only that cookie. It then replaces
+   * the old cookie, so instances that still run express-session no longer see the login.
+   */
+  readonly exactName?: boolean | undefined;
   /** An older name for `name`. */
   readonly key?: string | undefined;
   /** The cookie's attributes. */
@@ -113,11 +135,6 @@ function unchecked<Value>(): Kind<Value> {
   return (given) => given as Value;
 }
 
-const cookieName = matching(
-  /^[\w.-]{1,45}$/,
-  "1 to 45 letters, digits, underscores, dots or hyphens",
-);
-
 const COOKIE: Shape<SessionCookieOptions> = {
   maxAge: (given, option) => {
     if (typeof given === "number" && Number.isFinite(given)) return given;
@@ -141,17 +158,21 @@ const COOKIE: Shape<SessionCookieOptions> = {
   priority: text,
 };
 
+/** The validator for an express-session store. */
+export const anyStore: Kind<OldStore> = withMethods("an express-session store", ["get", "destroy"]);
+
 const OPTIONS: Shape<SessionOptions> = {
   subject: callback(),
   login: callback(),
   policy: name,
-  store: withMethods<OldStore>("an express-session store", ["get", "destroy"]),
+  store: anyStore,
   secret: (given, option) => {
     const secrets: unknown[] = [given].flat();
     if (secrets.length > 0 && secrets.every(isSecret)) return secrets;
     throw wrongValue(option, "a string, a Buffer, or a non-empty array of them", given);
   },
   name: cookieName,
+  exactName: flag,
   key: cookieName,
   cookie: (given, option) => {
     if (typeof given !== "function") return nested(COOKIE)(given, option);
@@ -193,6 +214,11 @@ export function readSessionOptions(given: SessionOptions): SessionOptions {
   return options;
 }
 
+/** Returns the name of express-session's cookie. */
+export function oldCookieName({ name, key }: SessionOptions): string {
+  return name ?? key ?? "connect.sid";
+}
+
 /** Returns the gate's cookie options for requests with or without HTTPS. */
 export function gateCookie(options: SessionOptions, secure: boolean): CookieOptions {
   const { domain = "", partitioned = false, sameSite = "lax" } = options.cookie ?? {};
@@ -202,6 +228,7 @@ export function gateCookie(options: SessionOptions, secure: boolean): CookieOpti
   const isAuto = options.cookie?.secure === "auto";
   return {
     ...(own !== undefined && { name: `${secure ? prefix : ""}coatcheck-${own}` }),
+    ...(options.exactName === true && { name: oldCookieName(options), exactName: true }),
     ...(domain !== "" && { domain }),
     secure,
     partitioned: partitioned && (secure || !isAuto),

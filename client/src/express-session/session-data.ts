@@ -1,4 +1,6 @@
 import { describeValue } from "../base/invalid-argument.js";
+import type { Session } from "../base/session.js";
+import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 
 /*
  * Converts between `req.session` and attributes. Each top-level key is one attribute, so requests
@@ -16,7 +18,20 @@ interface Settings {
   /** The idle timeout that the session was created with, in ms. */
   readonly idleMs: number;
   /** The encrypted id that a moved session has in the old store. */
-  readonly oldId?: string;
+  readonly oldId?: string | undefined;
+  /** When the old record expires, if the old store cannot extend it. */
+  readonly oldExpiresAtMs?: number | undefined;
+  /** The longest idle timeout that `maxAge` may give the session, in ms. */
+  readonly maxIdleMs?: number | undefined;
+  /** Whether the `login` option set a policy or a timeout. Older sessions do not record it. */
+  readonly isLimited?: boolean | undefined;
+  /** The id of the first session in the series that this login has replaced. */
+  readonly lineage?: string | undefined;
+}
+
+/** The option that names a session's user. */
+interface SubjectOption {
+  readonly subject?: (values: SessionValues) => unknown;
 }
 
 /** The state of `req.session` at one moment. */
@@ -34,9 +49,20 @@ export const POLICY = "express-session";
 /** The idle timeout of a session whose cookie ends with the browser, as in connect-redis. */
 const DAY_MS = 86_400_000;
 
+/** The longest idle timeout that the adapter asks for. */
+export const IDLE_MAX_MS = 400 * DAY_MS;
+
 /** Returns the idle timeout for a cookie lifetime, within the range that the authority accepts. */
 export function idleTimeoutOf(maxAge: number | null): number {
-  return Math.min(Math.max(maxAge ?? DAY_MS, 1_000), 400 * DAY_MS);
+  return Math.min(Math.max(maxAge ?? DAY_MS, 1_000), IDLE_MAX_MS);
+}
+
+/** Returns the timeouts of a new session. */
+export function lifetimeOf(
+  { maxAge }: Draft,
+  maxIdleTimeoutMs = IDLE_MAX_MS,
+): { readonly idleTimeoutMs: number; readonly maxIdleTimeoutMs: number } {
+  return { idleTimeoutMs: Math.min(idleTimeoutOf(maxAge), maxIdleTimeoutMs), maxIdleTimeoutMs };
 }
 
 /** Takes a snapshot of `req.session`, or of a record in express-session's store. */
@@ -55,10 +81,13 @@ export function isSameDraft(draft: Draft, other: Draft | undefined): boolean {
 }
 
 /** Returns the attributes of a new session. For a moved session, `oldId` replaces the plain id. */
-export function toAttributes({ id, maxAge, values }: Draft, oldId?: string): Map<string, string> {
-  const settings = JSON.stringify({ maxAge, idleMs: idleTimeoutOf(maxAge), oldId });
+export function toAttributes(
+  { id, maxAge, values }: Draft,
+  more: Omit<Settings, "maxAge" | "idleMs">,
+): Map<string, string> {
+  const settings = JSON.stringify({ maxAge, idleMs: idleTimeoutOf(maxAge), ...more });
   const attributes = new Map(values).set("cookie", settings);
-  return oldId === undefined ? attributes.set("id", id) : attributes;
+  return more.oldId === undefined ? attributes.set("id", id) : attributes;
 }
 
 /**
@@ -82,16 +111,29 @@ export function decodeValues(attributes: ReadonlyMap<string, string>): SessionVa
   return Object.fromEntries(entries.map(([key, text]) => [key, decode(text)]));
 }
 
+/** Returns the data of `req.session` for a session. */
+export function valuesOf({ attributes, subject }: Session, options: SubjectOption): SessionValues {
+  const { [PERSISTENT_ATTRIBUTE]: _hidden, ...values } = decodeValues(attributes);
+  // `coatcheck import` and the other adapters store the user only as the subject.
+  if (subject !== "" && options.subject === undefined && decodeSettings(attributes) === undefined) {
+    values["passport"] ??= { user: subject };
+  }
+  return values;
+}
+
 /** Returns the adapter's record, or undefined for a session that it did not create. */
 export function decodeSettings(attributes?: ReadonlyMap<string, string>): Settings | undefined {
-  const { maxAge, idleMs, oldId } = Object(
-    decode(attributes?.get("cookie") ?? "null"),
-  ) as SessionValues;
+  const stored = Object(decode(attributes?.get("cookie") ?? "null")) as SessionValues;
+  const { maxAge, idleMs, oldId, oldExpiresAtMs, maxIdleMs, isLimited, lineage } = stored;
   if (typeof idleMs !== "number") return undefined;
   return {
     maxAge: typeof maxAge === "number" ? maxAge : null,
     idleMs,
-    ...(typeof oldId === "string" && { oldId }),
+    oldId: typeof oldId === "string" ? oldId : undefined,
+    oldExpiresAtMs: typeof oldExpiresAtMs === "number" ? oldExpiresAtMs : undefined,
+    maxIdleMs: typeof maxIdleMs === "number" ? maxIdleMs : undefined,
+    isLimited: typeof isLimited === "boolean" ? isLimited : undefined,
+    lineage: typeof lineage === "string" ? lineage : undefined,
   };
 }
 
@@ -115,19 +157,29 @@ function passportUser({ passport }: SessionValues): unknown {
 }
 
 /** Returns the subject that encoded values belong to. It is empty if there is no user. */
-export function subjectOf(
-  values: ReadonlyMap<string, string>,
-  { subject = passportUser }: { readonly subject?: (values: SessionValues) => unknown },
-): string {
-  const user = subject(decodeValues(values));
-  if (user === undefined || user === null || user === false) return "";
-  if (typeof user === "string" || typeof user === "bigint" || Number.isSafeInteger(user)) {
-    return (user as string | number | bigint).toString();
-  }
+export function subjectOf(values: ReadonlyMap<string, string>, options: SubjectOption): string {
+  const subject = subjectIfKnown(values, options);
+  if (subject !== undefined) return subject;
+  const user = (options.subject ?? passportUser)(decodeValues(values));
   throw new TypeError(
     `Cannot determine the session's user: expected a string or an integer, but found ${describeValue(user)}. ` +
       "Pass a `subject` function that returns the user's id",
   );
+}
+
+/** Like `subjectOf`, but returns undefined instead of throwing, so that a user can still log out. */
+export function subjectIfKnown(
+  values: ReadonlyMap<string, string>,
+  { subject = passportUser }: SubjectOption,
+): string | undefined {
+  try {
+    const user = subject(decodeValues(values));
+    if (user === undefined || user === null || user === false) return "";
+    const isId = typeof user === "string" || typeof user === "bigint" || Number.isSafeInteger(user);
+    return isId ? (user as string | number | bigint).toString() : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 function decode(text: string): unknown {

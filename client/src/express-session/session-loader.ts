@@ -3,16 +3,20 @@ import type { ServerResponse } from "node:http";
 import type { Request } from "express";
 
 import { BoundedMap } from "../base/bounded-map.js";
+import type { Session } from "../base/session.js";
 import { sessionIdOf } from "../base/token.js";
 import type { SessionClient } from "../session-client.js";
 import type { GateOptions } from "../web/gate-options.js";
 import type { GateRequest } from "../web/gate-parts.js";
+import { SessionCookies } from "../web/session-cookies.js";
 import { describeRequest } from "../web/node-http.js";
 import { SessionActions } from "../web/session-actions.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
-import { OldSessions } from "./old-store.js";
-import { gateCookie, type SessionOptions } from "./options.js";
+import { OldSessions, revoke } from "./old-store.js";
+import { gateCookie, oldCookieName, type SessionOptions } from "./options.js";
+import { subjectIfKnown } from "./session-data.js";
+import type { SessionDirectory } from "./session-directory.js";
 
 /** How long requests with a replaced token count as concurrent with the replacement. */
 const CONCURRENT_MS = 10_000;
@@ -21,7 +25,9 @@ const REPLACED_MAX = 10_000;
 /** A request that the gate has let through. */
 export interface Loaded {
   readonly visit: Visit;
+  readonly actions: SessionActions<Request>;
   readonly state: VisitState<Request>;
+  readonly directory: SessionDirectory;
   readonly options: SessionOptions;
   readonly old: OldSessions;
 }
@@ -32,24 +38,30 @@ export class SessionLoader {
   readonly #gate: SessionGate<Request>;
   /** The gate for requests without HTTPS, if `cookie.secure` is `"auto"`. */
   readonly #plainGate: SessionGate<Request> | undefined;
+  readonly #plainCookies: SessionCookies | undefined;
+  readonly #directory: SessionDirectory;
   readonly #old: OldSessions;
   /** When each session's replaced token was first presented to this process. */
   readonly #replacedAtMs = new BoundedMap<string, number>(REPLACED_MAX, () => undefined);
+  /** The cached sessions whose data agrees with their subject. */
+  readonly #checked = new WeakSet<Session>();
   #isProtocolChecked = false;
 
-  constructor(sessions: SessionClient, options: SessionOptions) {
+  constructor(sessions: SessionClient, options: SessionOptions, directory: SessionDirectory) {
     const { secure = true } = options.cookie ?? {};
     this.#options = options;
-    this.#old = new OldSessions(options);
+    this.#directory = directory;
+    this.#old = new OldSessions(directory.own.oldStore, options, directory.reporter);
     this.#gate = new SessionGate(sessions, this.#gateOptions(secure !== false));
     this.#plainGate =
       secure === "auto" ? new SessionGate(sessions, this.#gateOptions(false)) : undefined;
+    this.#plainCookies = this.#plainGate && new SessionCookies(gateCookie(options, false));
   }
 
   /** Rejects with a `SessionRefusal` if the request must stop, or with the old store's error. */
   async load(request: Request, response: ServerResponse): Promise<Loaded> {
     this.#old.parserSecret = (request as { secret?: string }).secret;
-    const described = describeRequest(request, response);
+    const described = describe(request, response);
     const gateRequest = {
       ...described,
       native: request,
@@ -58,6 +70,7 @@ export class SessionLoader {
     };
     this.#warnIfPlain(gateRequest);
     const loaded = await this.#open(gateRequest);
+    await this.#endIfMisfiled(loaded.state);
     if (!(await this.#old.move(loaded.state))) {
       this.#forgetIfStranded(loaded.state);
       return loaded;
@@ -66,7 +79,7 @@ export class SessionLoader {
     const hidden = `${loaded.state.parts.cookies.nameOf()}=`;
     const cookie = (described.header("cookie") ?? "")
       .split(";")
-      .filter((pair) => !pair.trimStart().startsWith(hidden))
+      .filter((pair) => this.#options.exactName === true || !pair.trimStart().startsWith(hidden))
       .join(";");
     return await this.#open({
       ...gateRequest,
@@ -76,17 +89,33 @@ export class SessionLoader {
 
   async #open(request: GateRequest<Request>): Promise<Loaded> {
     const gate = this.#plainGate && !this.#isHttps(request) ? this.#plainGate : this.#gate;
-    const visit = await gate.open(request);
+    // With "auto", each protocol has its own cookie.
+    const hasOtherCookie =
+      gate === this.#plainGate || this.#plainCookies?.read(request.header("cookie")) !== undefined;
+    const visit = await gate.open(hasOtherCookie ? { ...request, hasOtherCookie } : request);
     if (visit.refusal !== undefined) throw visit.refusal;
-    const state = SessionActions.stateOf<Request>(visit.coatcheck);
-    state.clearsRefused = false;
-    const { clientId = "" } = this.#options;
+    const actions = visit.coatcheck as SessionActions<Request>;
+    const state = SessionActions.stateOf<Request>(actions);
+    const options = this.#options;
     // Separate secrets kept applications apart. One's user ids may mean other users in another.
-    if (state.session !== undefined && state.session.clientId !== clientId) {
-      state.token = undefined;
-      state.validation = NO_TOKEN;
+    if (state.session && state.session.clientId !== (options.clientId ?? "")) state.detach();
+    return { visit, actions, state, options, directory: this.#directory, old: this.#old };
+  }
+
+  /**
+   * Ends a session whose data names a user that is not its subject, as after a change of the
+   * `subject` option. A revocation of that user would have missed it.
+   */
+  async #endIfMisfiled(state: VisitState<Request>): Promise<void> {
+    const { session } = state;
+    if (session === undefined || this.#checked.has(session)) return;
+    const named = subjectIfKnown(session.attributes, this.#options) ?? "";
+    if (named === "" || named === session.subject) {
+      this.#checked.add(session);
+      return;
     }
-    return { visit, state, options: this.#options, old: this.#old };
+    await this.#old.destroy(this.#old.idOf(session));
+    await revoke(state, "security-policy");
   }
 
   /**
@@ -115,24 +144,39 @@ export class SessionLoader {
     );
   }
 
-  #isHttps({ native, header }: GateRequest<Request>): boolean {
+  #isHttps({ native, header, isEncrypted }: GateRequest<Request>): boolean {
     const { proxy } = this.#options;
-    if (Reflect.get(native.socket, "encrypted") === true) return true;
+    if (isEncrypted === true) return true;
     if (proxy === undefined) return native.secure;
     return proxy && /^\s*https\s*(?:,|$)/i.test(header("x-forwarded-proto") ?? "");
   }
 
   #gateOptions(secure: boolean): GateOptions<Request> {
     const options = this.#options;
-    const { rotation, clientId, tenantId, binding, logger, clock, store } = options;
+    const { rotation, clientId, tenantId, binding, logger, clock } = options;
     const { csrf = { exempt: () => true } } = options;
     const imported = {
-      name: options.name ?? options.key ?? "connect.sid",
+      name: oldCookieName(options),
       idOf: (value: string) => this.#old.idInCookie(value),
-      keep: store !== undefined,
+      keep: this.#directory.own.oldStore !== undefined,
     };
     const shared = { csrf, rotation, clientId, tenantId, binding, logger, clock };
     // The gate accepts an explicit `undefined` for each of the shared options.
     return { ...shared, imported, cookie: gateCookie(options, secure) } as GateOptions<Request>;
   }
+}
+
+/** Describes a request, or the Socket.IO handshake that express-socket.io-session passes as one. */
+function describe(request: Request, response: ServerResponse): GateRequest<unknown> {
+  if ("socket" in (request as object)) return describeRequest(request, response);
+  const { headers, address, secure } = request as Request & { address?: string };
+  return {
+    native: request,
+    method: "GET",
+    ipAddress: address,
+    isTransport: true,
+    isEncrypted: secure,
+    header: (name) => headers[name]?.toString(),
+    onEnd: () => undefined,
+  };
 }

@@ -1,4 +1,5 @@
-import type { CookieLifetime } from "./cookie-lifetime.js";
+import { systemClock } from "../base/clock.js";
+import { CookieLifetime } from "./cookie-lifetime.js";
 import type { SessionValues } from "./session-data.js";
 
 /** The callback of a session's method. */
@@ -67,4 +68,14 @@ export class SessionObject {
     this.cookie.maxAge = this.cookie.originalMaxAge;
     return this;
   }
+}
+
+/** Returns an empty session whose methods all fail with `error`. */
+export function unavailableSession(error: unknown): SessionObject {
+  function fail(...given: unknown[]): void {
+    const done = given.at(-1);
+    if (typeof done === "function") process.nextTick(done, error);
+  }
+  const operations = { save: fail, reload: fail, regenerate: fail, destroy: fail };
+  return new SessionObject(operations, { id: "", cookie: new CookieLifetime(systemClock, {}, null) });
 }

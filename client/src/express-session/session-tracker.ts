@@ -4,6 +4,8 @@ import type { Request } from "express";
 
 import { errorClassOf } from "../base/errors.js";
 import type { Session } from "../base/session.js";
+import type { Validation } from "../validating/validation.js";
+import { reachBySite } from "../web/cookie-reach.js";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 import type { VisitState } from "../web/visit-state.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
@@ -11,12 +13,13 @@ import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
 import {
   decodeSettings,
-  decodeValues,
   type Draft,
   isSameDraft,
   subjectOf,
   toDraft,
+  valuesOf,
 } from "./session-data.js";
+import { NO_SESSION, type SessionDirectory } from "./session-directory.js";
 import type { Loaded } from "./session-loader.js";
 import { type Done, type Operations, SessionObject } from "./session-object.js";
 import { StoredSession } from "./stored-session.js";
@@ -33,6 +36,7 @@ export class SessionTracker implements Operations {
   readonly #request: SessionRequest;
   readonly #options: SessionOptions;
   readonly #old: OldSessions;
+  readonly #recent: SessionDirectory["recent"];
   readonly #stored: StoredSession;
   /** The id of the session that may be saved. It is undefined after `destroy`. */
   #id: string | undefined;
@@ -40,12 +44,15 @@ export class SessionTracker implements Operations {
   #uninitialized: Draft | undefined;
   #loadedMaxAge: number | null = null;
   #lastOperation: Promise<void> | undefined;
+  /** The authority's result for the token, if the cookie is to be renewed after a cache miss. */
+  #checked: Validation | undefined;
   /** Set once an operation has failed. The session is then no longer saved automatically. */
   #failure: { readonly error: unknown; isReported: boolean } | undefined;
 
   constructor(loaded: Loaded) {
     const { state, options } = loaded;
     this.#old = loaded.old;
+    this.#recent = loaded.directory.recent;
     this.#state = state;
     this.#request = state.request.native as SessionRequest;
     this.#options = options;
@@ -77,7 +84,7 @@ export class SessionTracker implements Operations {
 
   regenerate(done?: Done): void {
     this.#run(done, async () => {
-      await this.#stored.end("replaced");
+      await this.#end("replaced");
       this.#generate();
       this.#uninitialized = undefined;
     });
@@ -86,15 +93,15 @@ export class SessionTracker implements Operations {
   destroy(done?: Done): void {
     delete this.#request.session;
     this.#run(done, async () => {
-      this.#id = undefined;
-      await this.#stored.end("user-logout");
+      await this.#end("user-logout");
     });
   }
 
   /** Saves the session for the response. Returns undefined if there is nothing to wait for. */
   prepare(): Promise<void> | undefined {
     try {
-      return this.#lastOperation?.then(() => this.prepare()) ?? this.#saveIfNeeded();
+      if (this.#lastOperation !== undefined) return this.#lastOperation.then(() => this.prepare());
+      return this.#saveIfNeeded()?.then(() => this.#checkToken()) ?? this.#checkToken();
     } catch (error) {
       // A value that JSON cannot encode must reach the error handler like any other failure.
       return Promise.reject(error instanceof Error ? error : new Error(String(error)));
@@ -105,13 +112,41 @@ export class SessionTracker implements Operations {
   finishCookie(): Date | null {
     const { session } = this.#request;
     if (!(session instanceof SessionObject)) return null;
-    const { expires } = session.touch().cookie;
-    const { hasChanged } = this.#stored;
-    const hadExpiry = this.#loadedMaxAge !== null;
-    if (this.#options.rolling === true || (hasChanged && (expires !== null || hadExpiry))) {
-      this.#state.renewCookie();
+    if (!this.#wantsRenewal()) return session.touch().cookie.expires;
+    const { cookies, sessions, token } = this.#state;
+    cookies?.noteRenewal(this.#checked);
+    // A concurrent request may have changed the lifetime, which this one must not revert.
+    const latest = sessions.peek(token, { touch: false }) ?? this.#checked;
+    const settings = latest?.kind === "valid" && decodeSettings(latest.session.attributes);
+    if (settings && session.cookie.originalMaxAge === this.#loadedMaxAge) {
+      session.cookie.maxAge = settings.maxAge;
     }
-    return expires;
+    return session.touch().cookie.expires;
+  }
+
+  #wantsRenewal(): boolean {
+    const { session } = this.#request;
+    if (!(session instanceof SessionObject) || this.#state.session === undefined) return false;
+    const hasExpiry = session.cookie.originalMaxAge !== null || this.#loadedMaxAge !== null;
+    return this.#options.rolling === true || (this.#stored.hasChanged && hasExpiry);
+  }
+
+  /** Asks the authority about a token to renew, because a rotation removes it from the cache. */
+  #checkToken(): Promise<void> | undefined {
+    const { sessions, token, cookies, hasResponded } = this.#state;
+    if (hasResponded || cookies?.isChanging !== false || !this.#wantsRenewal()) return undefined;
+    this.#checked = sessions.peek(token, { touch: false });
+    if (this.#checked !== undefined) return undefined;
+    return sessions.validate(token, { touch: false }).then((checked) => {
+      this.#checked = checked;
+    });
+  }
+
+  async #end(reason: "user-logout" | "replaced"): Promise<void> {
+    const id = this.#id;
+    if (reason === "user-logout") this.#id = undefined;
+    await this.#stored.end(reason);
+    if (id !== undefined && this.#state.cookies?.isChanging) this.#recent.set(id, NO_SESSION);
   }
 
   #saveIfNeeded(): Promise<void> | undefined {
@@ -124,7 +159,7 @@ export class SessionTracker implements Operations {
     const { session } = this.#request;
     if (!(session instanceof SessionObject)) {
       const destroys = this.#options.unset === "destroy" && this.#stored.exists;
-      return destroys ? this.#stored.end("user-logout") : undefined;
+      return destroys ? this.#end("user-logout") : undefined;
     }
     const draft = toDraft(session, session.id);
     if (this.#stored.has(draft) || isSameDraft(draft, this.#uninitialized)) return undefined;
@@ -133,14 +168,20 @@ export class SessionTracker implements Operations {
 
   async #saveForResponse(draft: Draft): Promise<void> {
     // As in express-session, a visitor's first data is lost if the cookie can no longer be set.
-    const isTooLate = this.#state.hasResponded && subjectOf(draft.values, this.#options) === "";
+    const { hasResponded, cookies } = this.#state;
     if (this.#stored.exists) await this.#write(draft);
-    if (!this.#stored.exists && !isTooLate) await this.#write(draft);
+    if (this.#stored.exists) return;
+    const isTooLate = hasResponded || cookies?.hasHiddenSession === true;
+    if (!isTooLate || subjectOf(draft.values, this.#options) !== "") await this.#write(draft);
   }
 
   async #write(draft: Draft): Promise<void> {
     const isExpired = draft.maxAge === 0;
+    // An expired cookie of a new session must not end a session that this request could not use.
+    if (isExpired && this.#state.session === undefined) return;
     await (isExpired ? this.#stored.end("user-logout") : this.#stored.save(draft));
+    const { session } = this.#state;
+    if (session !== undefined) this.#recent.set(draft.id, session.sessionId);
   }
 
   /** Runs operations one at a time. Without a callback, a failure goes to the error handler. */
@@ -170,36 +211,33 @@ export class SessionTracker implements Operations {
   }
 
   #savesUninitialized(): boolean {
-    const { request, cookies, validation } = this.#state;
-    // In these requests the browser may hold a session, which a new cookie would replace.
-    const isRotated = validation.kind === "invalid" && validation.outcome === "rotated";
-    const isWithheld =
-      request.header("sec-fetch-site") === "cross-site" &&
-      (request.method !== "GET" || request.header("sec-fetch-dest") !== "document");
-    const isWanted = this.#options.saveUninitialized ?? true;
+    const { request, cookies, validation, parts } = this.#state;
     // Socket.IO polls often, and a bearer token's client ignores cookies.
     const takesCookie = cookies !== undefined && request.isTransport !== true;
-    return isWanted && takesCookie && !isRotated && !isWithheld;
+    if (this.#options.saveUninitialized === false || !takesCookie) return false;
+    // In these requests the browser may hold a session, which a new cookie would replace.
+    const outcome = validation.kind === "invalid" ? validation.outcome : undefined;
+    if (outcome === "rotated" || outcome === "binding-mismatch") return false;
+    return ["both", "elsewhere"].includes(reachBySite(request, parts.options));
   }
 
   #load(session: Session): void {
-    const { sessionId, subject, attributes } = session;
+    const { sessionId, attributes } = session;
     const settings = decodeSettings(attributes);
-    const { [PERSISTENT_ATTRIBUTE]: isPersistent, ...values } = decodeValues(attributes);
-    // `coatcheck import` and the other adapters store the user only as the subject.
-    if (settings === undefined && subject !== "" && this.#options.subject === undefined) {
-      values["passport"] ??= { user: subject };
-    }
-    const maxAge = isPersistent === false ? null : this.#defaultMaxAge();
+    const maxAge = attributes.get(PERSISTENT_ATTRIBUTE) === "false" ? null : this.#defaultMaxAge();
     this.#loadedMaxAge = settings === undefined ? maxAge : settings.maxAge;
     const id = attributes.get("id") ?? this.#old.idOf(session) ?? sessionId;
-    const loaded = this.#install(id, this.#loadedMaxAge, values);
+    const loaded = this.#install(id, this.#loadedMaxAge, valuesOf(session, this.#options));
     this.#stored.markSaved(toDraft(loaded, loaded.id));
+    if (this.#recent.get(id) !== sessionId) this.#recent.set(id, sessionId);
   }
 
   #generate(): SessionObject {
     const { genid = () => randomBytes(24).toString("base64url") } = this.#options;
-    return this.#install(genid(this.#state.request.native), this.#defaultMaxAge(), {});
+    const id = genid(this.#state.request.native);
+    // An application's own `genid` may return an id that is in use.
+    if (this.#options.genid === undefined) this.#recent.set(id, NO_SESSION);
+    return this.#install(id, this.#defaultMaxAge(), {});
   }
 
   #defaultMaxAge(): number | null {

@@ -1,9 +1,11 @@
 import type { Request } from "express";
 
-import type { RevocationReason, Session } from "../base/session.js";
+import type { Session } from "../base/session.js";
 import { SessionRefusal } from "../web/refusal.js";
-import type { RequestSession } from "../web/request-session.js";
-import { NO_TOKEN, orUnavailable, type VisitState } from "../web/visit-state.js";
+import type { SessionActions } from "../web/session-actions.js";
+import { orUnavailable, type VisitState } from "../web/visit-state.js";
+import { hasLimits, idleMsOf, limitsOf, maxIdleMsOf } from "./login-terms.js";
+import { revokeMoved } from "./old-records.js";
 import type { OldSessions } from "./old-store.js";
 import type { LoginDetails, SessionOptions } from "./options.js";
 import {
@@ -11,13 +13,23 @@ import {
   decodeValues,
   difference,
   type Draft,
+  encodeValues,
   idleTimeoutOf,
   isSameDraft,
+  lifetimeOf,
   POLICY,
+  subjectIfKnown,
   subjectOf,
   toAttributes,
+  valuesOf,
 } from "./session-data.js";
 import type { Loaded } from "./session-loader.js";
+import { hasLiveSuccessor, lineageOf } from "./successor.js";
+
+type EndReason = "user-logout" | "replaced";
+
+/** How a session or its token ended during a request. */
+type Loss = "replaced" | "revoked" | "other";
 
 /**
  * The session at the authority, for one request. It turns a draft of `req.session` into an update,
@@ -27,23 +39,28 @@ export class StoredSession {
   /** True once this request has written to the session. */
   hasChanged = false;
   readonly #state: VisitState<Request>;
-  readonly #actions: RequestSession;
+  readonly #actions: SessionActions<Request>;
   readonly #options: SessionOptions;
   readonly #old: OldSessions;
   /** The draft that the authority has, as far as this request knows. */
   #saved: Draft | undefined;
-  /** The logged-in session that this request has ended. */
+  /** The session that this request has tried to end, if it may hold a login. */
   #previous: Session | undefined;
-  /** True if another party ended that session first. Its data must then not log anybody in. */
-  #wasRevoked = false;
+  /** Set if that session had already ended. Its data must then not log anybody in. */
+  #loss: Loss | undefined;
+  /** True if a concurrent request has made this request's change, and delivers the cookie. */
+  #isRedundant = false;
+  /** The request's token, if it failed the binding check. It can still end its session. */
+  #mismatched: string | undefined;
   /** The details of the login that this request made, if it made one. */
   #login: LoginDetails | undefined;
 
-  constructor({ state, visit, options, old }: Loaded) {
+  constructor({ state, actions, options, old }: Loaded) {
     this.#old = old;
     this.#state = state;
-    this.#actions = visit.coatcheck;
+    this.#actions = actions;
     this.#options = options;
+    this.#mismatched = hasOutcome(state, "binding-mismatch") ? state.token : undefined;
   }
 
   get exists(): boolean {
@@ -77,109 +94,203 @@ export class StoredSession {
     const { session } = this.#state;
     // A handler may have started the session itself, through `req.coatcheck`.
     const saved = this.#saved ?? (session && { ...draft, values: new Map<string, string>() });
-    const subject = subjectOf(draft.values, this.#options);
-    const hadSubject = saved === undefined ? "" : subjectOf(saved.values, this.#options);
+    const hadSubject = saved === undefined ? "" : subjectIfKnown(saved.values, this.#options);
+    // A moved login may have a user without an id. A new login must not.
+    const read = hadSubject === undefined ? subjectIfKnown : subjectOf;
+    const subject = read(draft.values, this.#options);
     if (subject === "" && hadSubject !== "") {
       await this.end("user-logout");
       return;
     }
-    if (saved?.id !== draft.id || subject !== hadSubject) await this.#start(draft, subject);
-    else if (this.#needsOtherTimeout(draft, saved)) await this.#continue(draft);
-    else await this.#update(draft, saved);
+    if (saved?.id !== draft.id || subject !== hadSubject) await this.#start(draft, subject ?? "");
+    else if (!this.#isRedundant) await this.#update(draft, saved);
     this.#saved = draft;
     this.hasChanged = true;
   }
 
-  /** Revokes the session, if there is one, and clears the cookie. */
-  async end(reason: RevocationReason): Promise<void> {
+  /** Ends the browser's session, even if this request could not use it, and clears the cookie. */
+  async end(reason: EndReason): Promise<void> {
+    const state = this.#state;
+    const { session, cookies, sessions } = state;
+    const oldId = state.readOldCookie();
+    const isLogout = reason === "user-logout" && cookies !== undefined;
+    // Only a logout may use a replaced token, whose session a concurrent request has just renewed.
+    const isRetired = reason === "user-logout" && hasOutcome(state, "rotated");
+    const token = isRetired ? state.token : this.#mismatched;
+    if (token !== undefined) {
+      await orUnavailable(sessions.revoke({ token }, { reason, initiatingEntity: "user" }));
+      this.#mismatched = undefined;
+    }
+    const isHidden = cookies?.hasHiddenSession === true && oldId !== undefined;
+    if (isHidden) {
+      await orUnavailable(revokeMoved(sessions, oldId));
+      cookies.hasHiddenSession = false;
+    }
+    const wasUnusable = token !== undefined || isHidden || (isLogout && this.#isRedundant);
+    await this.#endLoaded(reason);
+    if (wasUnusable) state.forget();
+    await this.#old.destroy(this.#old.idOf(session), wasUnusable || isLogout ? oldId : undefined);
+  }
+
+  /** Revokes the session that this request has loaded or created, if there is one. */
+  async #endLoaded(reason: EndReason): Promise<void> {
     const state = this.#state;
     const { session, token = "" } = state;
     const saved = this.#saved;
     if (session !== undefined) {
       const wasLive = await this.#revoke(session, token, reason);
+      const loss = wasLive ? undefined : await this.#lossOf(token);
+      // Without a `subject`, an anonymous session can hold a login, which `regenerate` could copy.
+      if (session.subject !== "" || (loss === "revoked" && reason === "replaced")) {
+        this.#previous = session;
+        this.#loss ??= loss;
+      }
       // If a concurrent request has replaced the session, the browser may have its cookie already.
       if (wasLive || reason !== "replaced") state.forget();
-      else Object.assign(state, { token: undefined, validation: NO_TOKEN });
-    } else if (saved !== undefined && subjectOf(saved.values, this.#options) !== "") {
-      this.#wasRevoked = true;
+      else state.detach();
+    } else if (saved !== undefined && subjectIfKnown(saved.values, this.#options) !== "") {
+      this.#loss ??= "other";
     }
     this.#saved = undefined;
-    await this.#old.destroy(session);
+    this.#isRedundant = false;
   }
 
   /** Returns false if the session or its token had already ended. */
-  async #revoke(session: Session, token: string, reason: RevocationReason): Promise<boolean> {
+  async #revoke(session: Session, token: string, reason: EndReason): Promise<boolean> {
     const { sessions } = this.#state;
     // A token that a password change has replaced can still revoke its session, so check it first.
-    const wasValid = (await sessions.validate(token, { touch: false })).kind !== "invalid";
+    // The hint bypasses the cache, whose lag could let such a token start a new session.
+    const isLogin = reason === "replaced" && session.subject !== "";
+    const hint = isLogin && { versionHint: Number.MAX_SAFE_INTEGER };
+    const checked = await sessions.validate(token, { touch: false, ...hint });
+    if (checked.kind === "invalid" && checked.outcome === "rotated" && reason === "replaced")
+      return false;
+    if (checked.kind === "unavailable" && isLogin) throw this.#state.refuse(checked);
     const why = { reason, initiatingEntity: "user" } as const;
     const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, why));
-    const wasLive = wasValid && found && !alreadyRevoked;
-    if (session.subject !== "") {
-      this.#previous = session;
-      this.#wasRevoked ||= !wasLive;
-    }
-    return wasLive;
+    return checked.kind !== "invalid" && found && !alreadyRevoked;
+  }
+
+  async #lossOf(token: string | undefined): Promise<Loss> {
+    const checked = await this.#state.sessions.validate(token, { touch: false });
+    if (checked.kind !== "invalid") return "other";
+    if (checked.ended?.reason === "replaced") return "replaced";
+    return checked.outcome === "revoked" ? "revoked" : "other";
   }
 
   async #update(draft: Draft, saved: Draft): Promise<void> {
+    const { session } = this.#state;
     const changes = difference(saved.values, draft.values);
-    const settings = decodeSettings(this.#state.session?.attributes);
-    if (settings !== undefined && draft.maxAge !== saved.maxAge) {
-      changes.set.set("cookie", JSON.stringify({ ...settings, maxAge: draft.maxAge }));
-    }
+    const isOnlyLifetime = changes.set.size + changes.remove.length === 0;
     if (this.#saved === undefined) changes.set.set("id", draft.id);
-    await this.#actions.update(changes);
-  }
-
-  /** Starts a session for a new visitor, a new `req.sessionID` or another user. */
-  async #start(draft: Draft, subject: string): Promise<void> {
-    const { session, request } = this.#state;
-    // A login replaces an anonymous session atomically.
-    const isLogin = subject !== "" && session?.subject === "" && this.#saved?.id === draft.id;
-    if (!isLogin) await this.end("replaced");
-    if (subject !== "") {
-      // A regenerated session must not escape a logout at the provider.
-      const { provider } = this.#previous?.subject === subject ? this.#previous : {};
-      const details = await this.#options.login?.(decodeValues(draft.values), request.native);
-      this.#login = { ...(provider && { provider }), ...details };
+    const settings = decodeSettings(session?.attributes);
+    if (session === undefined || settings === undefined || draft.maxAge === saved.maxAge) {
+      await this.#actions.update(changes);
+      return;
     }
-    await this.#create(draft, subject, this.#login);
-    if (isLogin) await this.#old.destroy(session);
+    const maxIdleMs = maxIdleMsOf(session);
+    const idleTimeoutMs = Math.min(idleTimeoutOf(draft.maxAge), maxIdleMs);
+    changes.set.set("cookie", JSON.stringify({ ...settings, maxAge: draft.maxAge, maxIdleMs }));
+    try {
+      const updated = await this.#actions.updateWithResult({ ...changes, idleTimeoutMs });
+      if (updated.idleTimeoutMs !== undefined) await this.#old.follow(this.#state);
+      else if (this.#needsNewSession(updated.session, idleTimeoutMs))
+        await this.#continue(draft, updated.session);
+    } catch (error) {
+      const isRefused = error instanceof SessionRefusal && error.status === 401;
+      this.#isRedundant =
+        isRefused && isOnlyLifetime && (await this.#lossOf(this.#state.token)) === "replaced";
+      if (!this.#isRedundant) throw error;
+    }
   }
 
   /**
-   * True if a new `maxAge` needs a new session, because a session's idle timeout is fixed. That
-   * disturbs concurrent requests, so a timeout is shortened only before the token has been sent.
+   * An older authority cannot change an idle timeout. A new session disturbs concurrent requests, so
+   * it shortens a timeout only before the token has been sent.
    */
-  #needsOtherTimeout(draft: Draft, saved: Draft): boolean {
-    const { session, hasResponded, cookies } = this.#state;
-    const idleMs = decodeSettings(session?.attributes)?.idleMs;
-    if (draft.maxAge === saved.maxAge || idleMs === undefined) return false;
+  #needsNewSession(session: Session, wantedMs: number): boolean {
+    const { hasResponded, cookies } = this.#state;
     if (hasResponded || cookies === undefined) return false;
-    const wantedMs = idleTimeoutOf(draft.maxAge);
+    const idleMs = idleMsOf(session);
     return this.#login === undefined ? wantedMs > idleMs : wantedMs !== idleMs;
   }
 
   /** Replaces the session with one for the same login. */
-  async #continue(draft: Draft): Promise<void> {
-    const session = await this.#actions.require({ allowAnonymous: true });
+  async #continue(draft: Draft, session: Session): Promise<void> {
+    const values = encodeValues(valuesOf(session, this.#options));
+    await this.#endLoaded("replaced");
+    await this.#old.destroy(this.#old.idOf(session));
     const { subject, aal, amr, authenticatedAtMs = session.createdAtMs, provider } = session;
-    await this.end("replaced");
-    const inherited = { aal, amr, authenticatedAtMs, ...(provider && { provider }) };
-    await this.#create(draft, subject, { ...this.#login, ...inherited });
+    const login = { ...this.#login, aal, amr, authenticatedAtMs, ...(provider && { provider }) };
+    const limits = { ...limitsOf(session), ...lifetimeOf(draft, maxIdleMsOf(session)) };
+    await this.#create({ ...draft, values }, subject, { ...(subject && login), ...limits });
   }
 
-  async #create(draft: Draft, subject: string, details: LoginDetails | undefined): Promise<void> {
+  /** Starts a session for a new visitor, a new `req.sessionID` or another user. */
+  async #start(given: Draft, subject: string): Promise<void> {
+    const { session } = this.#state;
+    const saved = this.#saved?.id === given.id ? this.#saved : undefined;
+    // A login replaces an anonymous session atomically.
+    const isBinding = subject !== "" && session?.subject === "" && saved !== undefined;
+    const draft = saved === undefined || isBinding ? given : await this.#merge(given, saved);
+    if (subject === "") await this.#endLoaded("replaced");
+    else if (!isBinding) await this.end("replaced");
+    if (subject !== "") this.#login = await this.#detailsOf(draft, subject);
+    await this.#create(draft, subject, subject === "" ? {} : this.#login);
+    await this.#old.destroy(this.#old.idOf(isBinding || subject === "" ? session : undefined));
+  }
+
+  /** Applies a draft's changes to the latest data, which a concurrent request may have saved. */
+  async #merge(draft: Draft, saved: Draft): Promise<Draft> {
+    const { session, sessions } = this.#state;
+    const latest = session && (await orUnavailable(sessions.get(session.sessionId)));
+    if (latest?.state !== "active") return draft;
+    const { set, remove } = difference(saved.values, draft.values);
+    const values = new Map([...encodeValues(valuesOf(latest, this.#options)), ...set]);
+    for (const key of remove) values.delete(key);
+    return { ...draft, values };
+  }
+
+  async #detailsOf(draft: Draft, subject: string): Promise<LoginDetails> {
+    const { login } = this.#options;
+    const details = (await login?.(decodeValues(draft.values), this.#state.request.native)) ?? {};
+    const previous = this.#previous;
+    if (previous?.subject !== subject) return details;
+    // A regenerated session must escape neither its login's limits nor a logout at the provider.
+    const settings = decodeSettings(previous.attributes);
+    const isLimited = settings === undefined || (settings.isLimited ?? login !== undefined);
+    const { provider } = previous;
+    const inherits = isLimited && !hasLimits(details);
+    return { ...(inherits && limitsOf(previous)), ...(provider && { provider }), ...details };
+  }
+
+  async #create(draft: Draft, subject: string, details: LoginDetails = {}): Promise<void> {
     const { policy = POLICY } = this.#options;
-    const attributes = toAttributes(draft);
-    const common = { policy, idleTimeoutMs: idleTimeoutOf(draft.maxAge), attributes };
+    const maxIdleMs = details.maxIdleTimeoutMs ?? details.idleTimeoutMs;
+    // The store cannot find a session whose `genid` returned an id that is no valid label.
+    const label = /^.{1,256}$/su.test(draft.id) && { label: draft.id };
+    const terms = { policy, ...label, ...lifetimeOf(draft, maxIdleMs), ...details };
+    const previous = this.#previous;
+    if (previous?.subject === "") throw new SessionRefusal("revoked");
     if (subject === "") {
-      await this.#actions.ensure(common);
+      await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, { maxIdleMs }) });
       return;
     }
-    if (this.#wasRevoked) throw new SessionRefusal("revoked");
-    const removeAttributes = difference(this.#saved?.values ?? new Map(), attributes).remove;
-    await this.#actions.login({ ...common, ...details, subject, removeAttributes });
+    if (this.#loss !== undefined) {
+      // No session is created, so data that was copied from an ended session logs nobody in.
+      const search = this.#loss === "replaced" && previous !== undefined;
+      this.#isRedundant =
+        search && (await orUnavailable(hasLiveSuccessor(this.#state.sessions, previous, subject)));
+      if (this.#isRedundant) return;
+      throw new SessionRefusal("revoked");
+    }
+    const lineage = previous && lineageOf(previous);
+    const whole = toAttributes(draft, { maxIdleMs, isLimited: hasLimits(details), lineage });
+    const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), whole);
+    await this.#actions.login({ ...terms, subject, attributes, removeAttributes: remove }, whole);
   }
+}
+
+function hasOutcome({ validation }: VisitState<Request>, outcome: string): boolean {
+  return validation.kind === "invalid" && validation.outcome === outcome;
 }

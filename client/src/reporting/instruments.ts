@@ -200,6 +200,14 @@ export const INSTRUMENTS: readonly Instrument[] = [
     ],
   },
   {
+    name: "coatcheck_client_withheld_cookies_total",
+    kind: "counter",
+    unit: "{request}",
+    meaning:
+      "Requests that had only an old store's cookie and got no session, because they used plain HTTP, came from another site or went to a second host",
+    read: ({ counters }) => [[counters.withheldCookies]],
+  },
+  {
     name: "coatcheck_client_late_accepts_total",
     kind: "counter",
     unit: "{session}",

@@ -34,7 +34,15 @@ export interface ValidationCounters {
    * not accept reports or was unreachable when the client closed.
    */
   refusalsDropped: number;
+  /**
+   * The number of requests that had only an old store's cookie and got no session, because the
+   * browser may have withheld the new cookie.
+   */
+  withheldCookies: number;
 }
+
+/** The key of the client's method through which a web adapter increments `withheldCookies`. */
+export const COUNT_WITHHELD = Symbol("count a withheld cookie");
 
 /** Creates counters at zero. */
 export function createValidationCounters(): ValidationCounters {
@@ -50,6 +58,7 @@ export function createValidationCounters(): ValidationCounters {
     touchesDropped: 0,
     refusalsReported: 0,
     refusalsDropped: 0,
+    withheldCookies: 0,
   };
 }
 

@@ -1,10 +1,9 @@
 import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
-import { isCrossOrigin } from "./csrf.js";
+import { COUNT_WITHHELD } from "../validating/validation-counters.js";
+import { isCrossOrigin, isSafeMethod } from "./csrf.js";
 import type { GateParts } from "./gate-parts.js";
 import { SessionRefusal } from "./refusal.js";
-import type { VisitState } from "./visit-state.js";
-
-const SAFE_METHODS = new Set(["GET", "HEAD", "OPTIONS"]);
+import { NO_TOKEN, type VisitState } from "./visit-state.js";
 
 /** The gates that have already emitted the process warning about a missing role. */
 const warned = new WeakSet<object>();
@@ -23,7 +22,7 @@ export async function admit<Native>(
   // cookies.
   const { isTransport = false } = request;
   const isHandshake = isTransport || request.header("upgrade")?.toLowerCase() === "websocket";
-  const isUnsafe = !isTransport && !SAFE_METHODS.has(request.method);
+  const isUnsafe = !isTransport && !isSafeMethod(request.method);
   const isForgeable =
     cookies !== undefined && (isUnsafe || isHandshake) && csrf?.exempt?.(request.native) !== true;
   if (isForgeable && isCrossOrigin(request.header, csrf?.trustedOrigins ?? [])) {
@@ -36,28 +35,17 @@ export async function admit<Native>(
   const { importedId } = state;
   if (importedId !== undefined && !isHandshake) await exchange(state, importedId);
   if (state.token !== undefined) await state.validate();
-  clearIfUnknown(state);
+  // Keep an unknown imported cookie if the old store is still in use.
+  const isOurs = state.token !== undefined || parts.options.imported?.keep !== true;
+  if (state.validation.kind === "invalid" && isOurs) cookies?.noteInvalid(state.validation);
 
   const { session } = state;
-  if (session !== undefined) {
-    cookies?.renewCsrfToken(session);
-    if (needsToken && !parts.csrfTokens.verify(session.sessionId, submitted)) {
-      return new SessionRefusal("csrf-token");
-    }
+  if (session && needsToken && !parts.csrfTokens.verify(session.sessionId, submitted)) {
+    return new SessionRefusal("csrf-token");
   }
   if (!isHandshake && claimRotation(state)) await rotate(state);
   const isUnknown = state.validation.kind === "unavailable";
   return isUnknown && whenUnavailable !== "continue" ? state.refuse() : undefined;
-}
-
-/**
- * Clears a cookie whose token is unknown. Otherwise every request, even for an image, would count
- * against the authority's rate limit for unknown tokens.
- */
-function clearIfUnknown<Native>({ validation, token, cookies, parts }: VisitState<Native>): void {
-  if (validation.kind !== "invalid" || validation.outcome !== "not-found") return;
-  // Keep the imported cookie if the old store is still in use.
-  if (token !== undefined || parts.options.imported?.keep !== true) cookies?.clear();
 }
 
 async function submittedCsrfToken<Native>({ request }: VisitState<Native>): Promise<unknown> {
@@ -67,17 +55,28 @@ async function submittedCsrfToken<Native>({ request }: VisitState<Native>): Prom
   return typeof form === "object" && form !== null ? Reflect.get(form, "_csrf") : undefined;
 }
 
-/** Exchanges the id of an imported session for its first token. */
+/**
+ * Exchanges the id of an imported session for its first token. The authority treats a late exchange
+ * as theft, which is wrong if the browser may have the token and not have sent it.
+ */
 async function exchange<Native>(state: VisitState<Native>, importedId: string): Promise<void> {
+  const { reach, sessions, cookies } = state;
   try {
-    const exchanged = await state.sessions.exchange(importedId);
-    if (exchanged.kind === "invalid") {
+    // A token that the browser rejects would make the user's next request a late exchange.
+    const exchanged =
+      reach === "neither"
+        ? undefined
+        : await sessions.exchange(importedId, reach === "both" ? {} : { harmlessIfLate: true });
+    if (exchanged !== undefined && exchanged.kind !== "invalid") {
+      state.adopt(exchanged, "shared");
+      cookies?.noteExchanged();
+    } else if (exchanged === undefined || (exchanged.outcome === "rotated" && reach !== "both")) {
+      state.validation = NO_TOKEN;
+      if (cookies !== undefined) cookies.hasHiddenSession = reach !== "elsewhere";
+      (sessions as { [COUNT_WITHHELD]?: () => void })[COUNT_WITHHELD]?.();
+    } else {
       state.validation = exchanged;
-      return;
     }
-    state.adopt(exchanged);
-    state.cookies?.clearExchanged(state.request.header("host"));
-    state.cookies?.onlyWhile(state.follow());
   } catch (thrown) {
     const { reason, retryAfterMs = 0 } = toSessionAuthorityError(thrown);
     state.validation =
@@ -112,10 +111,10 @@ async function rotate<Native>(state: VisitState<Native>): Promise<void> {
     const rotation = await state.sessions.rotate(state.token ?? "", { trigger: "periodic" });
     if (rotation.kind === "invalid") {
       state.validation = rotation;
+      state.cookies?.noteInvalid(rotation);
       return;
     }
-    state.adopt(rotation);
-    state.cookies?.onlyWhile(state.follow());
+    state.adopt(rotation, "shared");
   } catch (thrown) {
     report(
       state.parts,

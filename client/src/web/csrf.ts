@@ -27,6 +27,11 @@ export function isCrossOrigin(
   return !URL.canParse(origin) || new URL(origin).host !== header("host");
 }
 
+/** True for the methods that must not change state. */
+export function isSafeMethod(method: string): boolean {
+  return method === "GET" || method === "HEAD" || method === "OPTIONS";
+}
+
 /** The validator for CSRF secrets. */
 export const csrfSecrets: Kind<readonly string[]> = listOf(bytes(32, 1_024), 1, 4);
 

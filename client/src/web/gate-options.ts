@@ -16,7 +16,7 @@ import type { PresentedBinding, Requirements } from "../validating/validate-opti
 import { REQUIREMENTS, VALIDATE } from "../validating/validate-shapes.js";
 import { csrfSecrets } from "./csrf.js";
 import type { ImportedCookie } from "./imported-cookie.js";
-import { COOKIE, type CookieOptions } from "./session-cookies.js";
+import { COOKIE, cookieName, type CookieOptions } from "./session-cookies.js";
 
 /** The options that all web adapters share. `Native` is the framework's request type. */
 export interface GateOptions<Native> {
@@ -154,7 +154,7 @@ export function readGateOptions<Native>(given: GateOptions<Native>): GateOptions
       when: callback(),
     }),
     imported: having<ImportedCookie>(["name", "idOf"], {
-      name: matching(/^[\w.-]{1,64}$/, "1 to 64 letters, digits, underscores, dots or hyphens"),
+      name: cookieName,
       idOf: callback(),
       keep: flag,
       domain: matching(/^[\d.a-z-]{1,253}$/, "a lower-case domain name"),

@@ -20,6 +20,13 @@ export interface GateRequest<Native> {
    * never replaces the session token.
    */
   readonly isTransport?: boolean;
+  /** Whether the request arrived over TLS. The gate reads a proxy's headers itself. */
+  readonly isEncrypted?: boolean;
+  /**
+   * Set this to `true` if the browser may have its token in a cookie that this gate does not read.
+   * A late use of the `imported` cookie is then not treated as theft.
+   */
+  readonly hasOtherCookie?: boolean;
   /** Returns a request header by its lower-case name. */
   readonly header: (name: string) => string | undefined;
   /** Returns the parsed form body, or a promise of it. It is called only to find a CSRF token. */

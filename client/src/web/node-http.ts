@@ -28,6 +28,7 @@ export function describeRequest(
     method: request.method ?? "",
     ipAddress: socket.remoteAddress,
     isTransport,
+    isEncrypted: Reflect.get(socket, "encrypted") === true,
     header: (name) =>
       (headers[name] ?? (name === "host" ? headers[":authority"] : undefined))?.toString(),
     onEnd: (listener) => {

@@ -1,107 +1,163 @@
 import type { Session } from "../base/session.js";
 import type { Follow } from "../following/followers.js";
+import type { TenantSessions } from "../session-client.js";
 import type { Validation } from "../validating/validation.js";
-import type { GateParts } from "./gate-parts.js";
+import { type CookieInputs, decideCookie } from "./cookie-decision.js";
+import type { GateParts, GateRequest } from "./gate-parts.js";
 import { clearImported } from "./imported-cookie.js";
 import type { Issued } from "./request-session.js";
-import { type CookieKind, readCookie } from "./session-cookies.js";
+import { readCookie } from "./session-cookies.js";
 
-/**
- * The cookies that one response will set. A later cookie replaces an earlier one of the same kind.
- */
+/** The request's token and its validation when the response is sent. */
+interface Current {
+  readonly sessions: TenantSessions;
+  readonly token: string | undefined;
+  readonly session: Session | undefined;
+}
+
+/** Records what a request does to its session, and builds the response's cookies from that. */
 export class ResponseCookies<Native> {
+  /** Set if the request has the old cookie of a session whose new cookie it could not carry. */
+  hasHiddenSession = false;
+  /** Set if the request was refused because of its cookie. */
+  wasRefused = false;
   readonly #parts: GateParts<Native>;
-  readonly #requestCookies: string | undefined;
-  readonly #pending = new Map<CookieKind | "imported", string | string[]>();
-  #condition: Follow | undefined;
+  readonly #request: GateRequest<Native>;
+  #intent: CookieInputs["intent"] = "none";
+  #presented: { readonly validation: Validation; readonly atMs: number } | undefined;
+  #issued: Issued | undefined;
+  /** Reports the end of an issued token that other requests can end. */
+  #follow: Follow | undefined;
+  /** The authority's result for a token to renew, in case the cache has none. */
+  #checked: Validation | undefined;
+  #updated: Session | undefined;
+  #wasExchanged = false;
 
-  constructor(parts: GateParts<Native>, requestCookies: string | undefined) {
+  constructor(parts: GateParts<Native>, request: GateRequest<Native>) {
     this.#parts = parts;
-    this.#requestCookies = requestCookies;
+    this.#request = request;
   }
 
-  /** Sets the cookies for a newly issued token. */
-  set({ token, recoveryToken, session }: Issued): void {
-    const { cookies, options } = this.#parts;
-    this.onlyWhile(undefined);
-    // No cache holds a new token yet.
-    this.#pending.delete("version");
-    this.#pending.set("session", cookies.set(token, session));
-    this.renewCsrfToken(session);
-    if (recoveryToken === undefined) this.clearRecoveryToken();
-    else if (options.cookie?.recoveryPath !== undefined) {
-      this.#pending.set("recovery", cookies.set(recoveryToken, session, "recovery"));
-    }
-    if (options.imported?.keep !== true) this.#clearImported();
+  /** True once the request has issued a token or logged out. */
+  get isChanging(): boolean {
+    return this.#intent === "issue" || this.#intent === "logout";
   }
 
-  /** Sets the session cookie again with the same token. */
-  renew(token: string, session: Session): void {
-    this.#pending.set("session", this.#parts.cookies.set(token, session));
+  /** Records that the request's cookie is not valid. */
+  noteInvalid(validation: Validation): void {
+    this.#presented = { validation, atMs: this.#parts.clock.monotonicMs() };
   }
 
-  /**
-   * Withholds the cookies if their token ends before the response is sent. Otherwise a slow
-   * response could overwrite the cookie that a login in another tab has set in the meantime.
-   */
-  onlyWhile(valid: Follow | undefined): void {
-    this.#condition?.close();
-    this.#condition = valid;
+  /** Records a new token. `follow` watches it until the response is sent. */
+  noteIssued(issued: Issued, follow?: Follow): void {
+    this.#begin("issue");
+    this.#issued = issued;
+    this.#follow = follow;
+  }
+
+  /** Records that the old store's cookie was exchanged for the issued token. */
+  noteExchanged(): void {
+    this.#wasExchanged = true;
+  }
+
+  /** Asks to set the request's token again, unless the request has replaced or ended it. */
+  noteRenewal(checked: Validation | undefined): void {
+    if (this.#intent === "none") this.#intent = "renew";
+    this.#checked = checked;
   }
 
   /** Records an update, so that the next request sees it at any instance of the application. */
-  setVersion(session: Session): void {
-    this.#pending.set("version", this.#parts.cookies.setVersion(session));
+  noteUpdate(session: Session): void {
+    this.#updated = session;
   }
 
-  /** Sets the CSRF cookie, unless the browser has one for this session. */
-  renewCsrfToken(session: Session): void {
-    const { cookies, csrfTokens } = this.#parts;
-    if (csrfTokens === undefined) return;
-    if (csrfTokens.verify(session.sessionId, cookies.read(this.#requestCookies, "csrf"))) return;
-    this.#pending.set("csrf", cookies.set(csrfTokens.issue(session.sessionId), session, "csrf"));
-  }
-
-  /** Clears the cookies of an ended session, except for the recovery cookie. */
-  clear(): void {
-    const { cookies, csrfTokens } = this.#parts;
-    this.onlyWhile(undefined);
-    this.#pending.delete("version");
-    this.#pending.set("session", cookies.clear());
-    if (csrfTokens !== undefined) this.#pending.set("csrf", cookies.clear("csrf"));
-    this.#clearImported();
-  }
-
-  /**
-   * Clears an exchanged cookie for the host's parent domains too. If it survived, a sibling host
-   * would exchange it again, and the authority would revoke the session as stolen.
-   */
-  clearExchanged(host: string | undefined): void {
-    const { imported } = this.#parts.options;
-    if (imported === undefined || imported.keep === true) return;
-    // A second cookie of this name may belong to another application.
-    const pairs = this.#requestCookies?.split(";") ?? [];
-    if (pairs.filter((pair) => pair.trim().startsWith(`${imported.name}=`)).length === 1)
-      this.#clearImported(host);
-  }
-
-  clearRecoveryToken(): void {
-    const { cookies, options } = this.#parts;
-    if (options.cookie?.recoveryPath === undefined) return;
-    this.#pending.set("recovery", cookies.clear("recovery"));
+  noteLogout(): void {
+    this.#begin("logout");
   }
 
   /** Returns the `Set-Cookie` values. Call it when the response headers are about to be sent. */
-  take(): string[] {
-    const ended = this.#condition?.signal.reason as Validation | undefined;
-    this.onlyWhile(undefined);
-    return ended?.kind === "invalid" ? [] : [...this.#pending.values()].flat();
+  take(current: Current): string[] {
+    const { token, session } = current;
+    const intent = this.#intent;
+    const { validation, atMs } = this.#presented ?? {};
+    const decision = decideCookie({
+      intent,
+      latest: intent === "issue" || intent === "renew" ? this.#latest(current) : undefined,
+      isAnonymous: session?.subject === "",
+      hasHiddenSession: this.hasHiddenSession,
+      presented: validation,
+      wasRefused: this.wasRefused,
+      elapsedMs: atMs === undefined ? 0 : this.#parts.clock.monotonicMs() - atMs,
+    });
+    this.#follow?.close();
+    if (decision === "clear") return this.#clear();
+    if (this.#issued !== undefined) return decision === "set" ? this.#issue(this.#issued) : [];
+    if (token === undefined || session === undefined) return [];
+    const renewed = decision === "set" ? [this.#parts.cookies.set(token, session)] : [];
+    return [...renewed, ...this.#companions(session)];
   }
 
-  #clearImported(host?: string): void {
-    const { imported, cookie } = this.#parts.options;
-    if (imported === undefined || readCookie(this.#requestCookies, imported.name) === undefined)
-      return;
-    this.#pending.set("imported", clearImported(imported, cookie, host));
+  #begin(intent: CookieInputs["intent"]): void {
+    this.#follow?.close();
+    this.#intent = intent;
+    this.#issued = this.#follow = this.#checked = this.#updated = undefined;
+  }
+
+  #latest({ sessions, token }: Current): Validation | undefined {
+    const ended = this.#follow?.signal.reason as Validation | undefined;
+    if (ended?.kind === "invalid") return ended;
+    return sessions.peek(token, { touch: false }) ?? this.#checked;
+  }
+
+  #issue({ token, recoveryToken, session }: Issued): string[] {
+    const { cookies, options } = this.#parts;
+    const recovery =
+      recoveryToken === undefined || options.cookie?.recoveryPath === undefined
+        ? this.#clearRecovery()
+        : [cookies.set(recoveryToken, session, "recovery")];
+    const imported = options.imported?.keep === true ? [] : this.#clearImported();
+    return [cookies.set(token, session), ...this.#companions(session), ...recovery, ...imported];
+  }
+
+  /** Returns the version cookie after an update, and the CSRF cookie if the browser lacks it. */
+  #companions(session: Session): string[] {
+    const { cookies, csrfTokens } = this.#parts;
+    const version = this.#updated === undefined ? [] : [cookies.setVersion(this.#updated)];
+    const { sessionId } = session;
+    const held = csrfTokens && cookies.read(this.#request.header("cookie"), "csrf");
+    if (csrfTokens === undefined || csrfTokens.verify(sessionId, held)) return version;
+    return [cookies.set(csrfTokens.issue(sessionId), session, "csrf"), ...version];
+  }
+
+  /** Only a logout clears the recovery cookie, because an expired session may be recovered. */
+  #clear(): string[] {
+    const { cookies, csrfTokens } = this.#parts;
+    return [
+      cookies.clear(),
+      ...(csrfTokens === undefined ? [] : [cookies.clear("csrf")]),
+      ...this.#clearImported(),
+      ...(this.#intent === "logout" ? this.#clearRecovery() : []),
+    ];
+  }
+
+  #clearRecovery(): string[] {
+    const { cookies, options } = this.#parts;
+    return options.cookie?.recoveryPath === undefined ? [] : [cookies.clear("recovery")];
+  }
+
+  /**
+   * An exchanged cookie is cleared for the host's parent domains too. If it survived, a sibling host
+   * would exchange it again, and the authority would revoke the session as stolen.
+   */
+  #clearImported(): string[] {
+    const { cookies, options } = this.#parts;
+    const { imported, cookie } = options;
+    const header = this.#request.header("cookie") ?? "";
+    if (imported === undefined || imported.name === cookies.nameOf()) return [];
+    if (readCookie(header, imported.name) === undefined) return [];
+    // A second cookie of this name may belong to another application.
+    const pairs = header.split(";").filter((pair) => pair.trim().startsWith(`${imported.name}=`));
+    const isWide = this.#wasExchanged && imported.keep !== true && pairs.length === 1;
+    return clearImported(imported, cookie, isWide ? this.#request.header("host") : undefined);
   }
 }

@@ -10,6 +10,7 @@ import type {
   UpdateOptions,
   WithMaps,
 } from "../mutating/mutation-options.js";
+import type { UpdatedSession } from "../mutating/mutation-results.js";
 import { ROTATE, SESSION_DATA } from "../mutating/mutation-shapes.js";
 import { name } from "../options/kinds.js";
 import { readArgument, readOptions, type Shape } from "../options/read-options.js";
@@ -34,6 +35,7 @@ const LOGIN: Shape<LoginOptions> = {
   amr: ROTATE.amr,
   authenticatedAtMs: ROTATE.authenticatedAtMs,
   idleTimeoutMs: ROTATE.idleTimeoutMs,
+  maxIdleTimeoutMs: ROTATE.maxIdleTimeoutMs,
   absoluteTimeoutMs: ROTATE.absoluteTimeoutMs,
   notAfterMs: ROTATE.notAfterMs,
   ...SESSION_DATA,
@@ -100,7 +102,8 @@ export class SessionActions<Native> implements RequestSession {
     });
   }
 
-  async login(options: LoginOptions): Promise<Issued> {
+  /** `unchanged` has further attributes, for the case that no anonymous session passes them on. */
+  async login(options: LoginOptions, unchanged?: ReadonlyMap<string, string>): Promise<Issued> {
     // Validate the options first, so that an invalid login never revokes the current session.
     const { subject, removeAttributes = [], ...given } = readOptions(options, LOGIN);
     readArgument(subject, "subject", name);
@@ -111,7 +114,12 @@ export class SessionActions<Native> implements RequestSession {
         ...given,
         device: this.#deviceOf(given),
       };
-      if (session === undefined) return await this.#create({ ...details, subject });
+      const whole = {
+        ...details,
+        ...(unchanged && { attributes: new Map([...unchanged, ...entriesOf(given.attributes)]) }),
+        subject,
+      };
+      if (session === undefined) return await this.#create(whole);
       // A session keeps its client id, so only carry over an anonymous session of this adapter's
       // client.
       if (session.subject === "" && session.clientId === (parts.options.clientId ?? "")) {
@@ -128,7 +136,7 @@ export class SessionActions<Native> implements RequestSession {
         await sessions.revoke({ token }, { reason: "replaced" });
       }
       try {
-        return await this.#create({ ...details, subject });
+        return await this.#create(whole);
       } catch (error) {
         // The old token is revoked but validates as `rotated`, which never clears a cookie, so
         // clear it here.
@@ -158,28 +166,31 @@ export class SessionActions<Native> implements RequestSession {
         ...options,
       });
       if (rotation.kind === "invalid") throw this.#state.refuse(rotation);
-      return this.#adopt(rotation);
+      return this.#adopt(rotation, "shared");
     });
   }
 
   async update(options: WithMaps<UpdateOptions>): Promise<Session> {
+    return (await this.updateWithResult(options)).session;
+  }
+
+  async updateWithResult(options: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
     return await this.#change(async (state) => {
       this.#validSession();
       // The update names only the session id, so first check that a rotation has not invalidated
       // this token.
       const { sessionId } = await this.#validateAgain();
       try {
-        const { session } = await state.sessions.update(sessionId, {
+        const updated = await state.sessions.update(sessionId, {
           invalidateCaches: true,
           ...options,
         });
-        state.validation = answerOf(session);
-        state.cookies?.setVersion(session);
-        return session;
+        state.validation = answerOf(updated.session);
+        state.cookies?.noteUpdate(updated.session);
+        return updated;
       } catch (error) {
         const reason = error instanceof SessionAuthorityError ? error.reason : undefined;
         if (reason !== "session-not-live" && reason !== "session-not-found") throw error;
-        // Keep the cookie, because a login in another tab may have ended the session.
         throw state.refusal("not-found", { cause: error });
       }
     });
@@ -263,9 +274,9 @@ export class SessionActions<Native> implements RequestSession {
     return this.#adopt(await sessions.create({ clientId, ...options }));
   }
 
-  #adopt({ session, token, recoveryToken }: Issued): Issued {
+  #adopt({ session, token, recoveryToken }: Issued, kind?: "shared"): Issued {
     const issued = { session, token, recoveryToken };
-    this.#state.adopt(issued);
+    this.#state.adopt(issued, kind);
     this.#state.validation = answerOf(session);
     return issued;
   }
@@ -300,6 +311,10 @@ function mismatchOf(
 ): "anonymous" | "wrong-client" | undefined {
   if (subject === "" && allowAnonymous !== true) return "anonymous";
   return audienceClientIds?.includes(clientId) === false ? "wrong-client" : undefined;
+}
+
+function entriesOf(attributes: object = {}): Iterable<[string, string]> {
+  return attributes instanceof Map ? (attributes as Map<string, string>) : Object.entries(attributes);
 }
 
 /** Builds a valid result for a session that the authority has just returned. */

@@ -12,12 +12,17 @@ import { readOptions, type Shape } from "../options/read-options.js";
  */
 export interface CookieOptions {
   /**
-   * The cookie's name, of at most 64 characters. It must start with `__Host-`, and defaults to
+   * The cookie's name, of at most 256 characters. It must start with `__Host-`, and defaults to
    * `"__Host-session"`. With `domain`, it must start with `__Secure-`, and defaults to
    * `"__Secure-session"`. With `secure: false`, it must have neither prefix, and defaults to
    * `"coatcheck-session"`.
    */
   readonly name?: string;
+  /**
+   * Allows a `name` without a prefix, for a host that forwards only one cookie, such as `__session`.
+   * A sibling subdomain or a plain-HTTP response can then set that cookie. Defaults to `false`.
+   */
+  readonly exactName?: boolean;
   /**
    * Shares the cookie with a domain and all its subdomains, such as `example.com` for `www` and
    * `app`. Every one of those hosts then receives the token and can replace it. By default, only
@@ -58,9 +63,16 @@ const cookieDomain: Kind<string> = matching(
   "a lower-case domain name without a scheme or port, such as example.com",
 );
 
+/** The validator for a cookie's name, which is a token in the sense of RFC 9110, or has a colon. */
+export const cookieName: Kind<string> = matching(
+  /^[\w!#$%&'*+.:^`|~-]{1,256}$/,
+  "1 to 256 letters, digits or any of !#$%&'*+-.:^_`|~",
+);
+
 /** The validators for `CookieOptions`. */
 export const COOKIE: Shape<CookieOptions> = {
-  name: matching(/^[\w.-]{1,64}$/, "1 to 64 letters, digits, underscores, dots or hyphens"),
+  name: cookieName,
+  exactName: flag,
   domain: cookieDomain,
   partitioned: flag,
   secure: flag,
@@ -180,7 +192,7 @@ export class SessionCookies {
 }
 
 /** Returns the session cookie's name, which has the strongest prefix that its attributes allow. */
-function nameFor({ name, domain, secure = true }: CookieOptions): string {
+function nameFor({ name, exactName, domain, secure = true }: CookieOptions): string {
   if (!secure) {
     if (name === undefined || !/^__(?:host|secure|http)-/i.test(name))
       return name ?? "coatcheck-session";
@@ -192,6 +204,7 @@ function nameFor({ name, domain, secure = true }: CookieOptions): string {
   const prefix = domain === undefined ? "__Host-" : "__Secure-";
   if (name === undefined) return `${prefix}session`;
   if (name.startsWith(prefix) && name !== prefix) return name;
+  if (exactName === true && !/^__host-/i.test(name)) return name;
   const because = domain === undefined ? "" : ", because cookie.domain is set";
   throw new InvalidArgumentError("cookie.name", `a name that begins with ${prefix}${because}`);
 }

@@ -47,7 +47,7 @@ export class SessionGate<Native> {
     const { csrf, rotation, imported, cookie } = options;
     if (imported?.keep === true && imported.domain !== undefined && cookie?.domain === undefined) {
       process.emitWarning(
-        "Coatcheck: imported.domain and imported.keep are set without cookie.domain. If a second host exchanges the same cookie, the session is revoked as stolen",
+        "Coatcheck: imported.domain and imported.keep are set without cookie.domain. Only the first host that exchanges a cookie gets its session, and a stolen cookie is not detected",
       );
     }
     const clock = withWallClock(options.clock ?? systemClock);
@@ -74,7 +74,7 @@ export class SessionGate<Native> {
       coatcheck: new SessionActions(state),
       writeHeaders: (headers) => {
         state.hasResponded = true;
-        const cookies = state.cookies?.take() ?? [];
+        const cookies = state.cookies?.take(state) ?? [];
         for (const cookie of cookies) headers.append("set-cookie", cookie);
         // Keep HTTP caches from serving a token to other users, or a private page after a logout.
         if (cookies.length > 0) forbidStoring(headers);

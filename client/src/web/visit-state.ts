@@ -1,10 +1,12 @@
 import { type FailureReason, SessionAuthorityError } from "../base/errors.js";
 import { ageMs, type Instant, instantOf } from "../base/instant.js";
 import type { Session } from "../base/session.js";
+import { sessionIdOf } from "../base/token.js";
 import type { Follow } from "../following/followers.js";
 import type { TenantSessions } from "../session-client.js";
 import type { PresentedBinding } from "../validating/validate-options.js";
 import type { Validation } from "../validating/validation.js";
+import { type CookieReach, cookieReach } from "./cookie-reach.js";
 import { decodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
 import type { GateParts, GateRequest } from "./gate-parts.js";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
@@ -50,8 +52,6 @@ export class VisitState<Native> {
   token: string | undefined;
   validation = NO_TOKEN;
   hasResponded = false;
-  /** Whether a 401 clears the cookie. A slow response could then clear that of a newer login. */
-  clearsRefused = true;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
@@ -63,8 +63,8 @@ export class VisitState<Native> {
     this.parts = parts;
     this.request = request;
     this.sessions = sessions;
-    this.token = bearer ?? parts.cookies.read(cookie);
-    this.cookies = bearer === undefined ? new ResponseCookies(parts, cookie) : undefined;
+    this.token = bearer ?? readToken(parts, cookie);
+    this.cookies = bearer === undefined ? new ResponseCookies(parts, request) : undefined;
     const header = bearer === undefined ? undefined : request.header(FORWARDED_HEADER);
     const forwarded = header === undefined ? undefined : decodeForwarded(header);
     this.#forwardedVersion = forwarded?.version;
@@ -80,6 +80,11 @@ export class VisitState<Native> {
 
   get session(): Session | undefined {
     return this.validation.kind === "valid" ? this.validation.session : undefined;
+  }
+
+  get reach(): CookieReach {
+    const reach = cookieReach(this.request, this.parts.options);
+    return reach === "both" && this.request.hasOtherCookie === true ? "elsewhere" : reach;
   }
 
   /** The session id in the old store's cookie, if the request has that cookie and no token. */
@@ -122,28 +127,26 @@ export class VisitState<Native> {
     process.nextTick(() => (this.#reusable = undefined));
   }
 
-  /** Makes a newly issued token the request's token, and sets its cookies. */
-  adopt(issued: Issued): void {
+  /**
+   * Makes a newly issued token the request's token. If its session is `shared`, the browser's other
+   * requests have that session too, and can end the token before this response is sent.
+   */
+  adopt(issued: Issued, session?: "shared"): void {
     this.token = issued.token.reveal();
     this.#reusable = undefined;
-    this.cookies?.set(issued);
+    this.cookies?.noteIssued(issued, session && this.follow());
   }
 
-  /** Sets the cookie again, unless its token is known to have been replaced or revoked. */
-  renewCookie(): void {
-    const { token, validation, sessions } = this;
-    if (token === undefined || validation.kind !== "valid" || validation.superseded) return;
-    const latest = sessions.peek(token, { touch: false }) ?? validation;
-    if (latest.kind === "valid" && !latest.superseded)
-      this.cookies?.renew(token, validation.session);
+  /** Leaves the request without a session, and the cookies as they are. */
+  detach(): void {
+    this.token = undefined;
+    this.validation = NO_TOKEN;
   }
 
   /** Leaves the request without a session, and clears the cookies. */
   forget(): void {
-    this.token = undefined;
-    this.validation = NO_TOKEN;
-    this.cookies?.clear();
-    this.cookies?.clearRecoveryToken();
+    this.detach();
+    this.cookies?.noteLogout();
   }
 
   /** Follows the token until the request ends. If it has ended, the signal is already aborted. */
@@ -169,10 +172,7 @@ export class VisitState<Native> {
     });
   }
 
-  /**
-   * Creates the refusal for a result that is not valid, and clears the cookie if it is no longer
-   * usable.
-   */
+  /** Creates the refusal for a result that is not valid. */
   refuse(answer: Validation = this.validation): SessionRefusal {
     if (answer.kind === "unavailable") {
       return new SessionRefusal("unavailable", { ...answer, cause: answer.reason });
@@ -181,11 +181,16 @@ export class VisitState<Native> {
     const refusal = this.refusal(answer.outcome, answer);
     if (refusal.status !== 401) return refusal;
     this.validation = answer;
-    // After a rotation the browser may hold the newer token already.
-    const isUnusable = this.token !== undefined && answer.outcome !== "rotated";
-    if (isUnusable && this.clearsRefused) this.cookies?.clear();
+    if (this.cookies !== undefined && this.token !== undefined) this.cookies.wasRefused = true;
     return refusal;
   }
+}
+
+/** Returns the session cookie's value, unless the old store's cookie has that name and set it. */
+function readToken<Native>(parts: GateParts<Native>, header?: string): string | undefined {
+  const value = parts.cookies.read(header);
+  const isShared = parts.options.imported?.name === parts.cookies.nameOf();
+  return isShared && sessionIdOf(value ?? "") === undefined ? undefined : value;
 }
 
 /** Returns a `Follow` whose signal has already aborted. */

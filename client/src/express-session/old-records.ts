@@ -1,0 +1,49 @@
+import type { TenantSessions } from "../session-client.js";
+import type { OldStore } from "./options.js";
+import type { SessionValues } from "./session-data.js";
+
+/* Operations on one record of an express-session store. */
+
+/** Returns a record, or undefined if there is none. */
+export async function readRecord(store: OldStore, id: string): Promise<SessionValues | undefined> {
+  try {
+    return (await callStore<SessionValues | null>((done) => store.get(id, done))) ?? undefined;
+  } catch (error) {
+    // File-based stores report a missing session in this way.
+    if (Reflect.get(Object(error) as object, "code") === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+/** Ends the session that a record became, or stops its move. An id under 16 bytes never moves. */
+export async function revokeMoved(sessions: TenantSessions, id: string): Promise<void> {
+  if (Buffer.byteLength(id) >= 16) await sessions.revokeImported(id);
+}
+
+/** False if the store has no `touch`, or is known to be configured to ignore it. */
+export function canTouch(store: OldStore): boolean {
+  const { disableTouch, options } = store as SessionValues;
+  const { disableTouch: inOptions } = Object(options) as SessionValues;
+  return store.touch !== undefined && !disableTouch && !inOptions;
+}
+
+/** Returns the expiry that was written with a record. A `touch` may have extended it since. */
+export function expiryOf({ cookie }: SessionValues): number | undefined {
+  const { expires } = Object(cookie) as { expires?: string | Date | null };
+  const atMs = new Date(expires ?? Number.NaN).getTime();
+  return Number.isNaN(atMs) ? undefined : atMs;
+}
+
+/** Calls a store's method. Some also return a promise, for which `util.promisify` would warn. */
+export async function callStore<Result>(
+  method: (done: (error?: unknown, result?: Result) => void) => unknown,
+): Promise<Result | undefined> {
+  return await new Promise((resolve, reject) => {
+    const returned = method((error, result) => {
+      // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- The store's own error
+      if (error) reject(error);
+      else resolve(result);
+    });
+    Promise.resolve(returned).catch(reject);
+  });
+}

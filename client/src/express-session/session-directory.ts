@@ -1,0 +1,141 @@
+import { BoundedMap } from "../base/bounded-map.js";
+import { systemClock } from "../base/clock.js";
+import { SessionAuthorityError } from "../base/errors.js";
+import type { Session } from "../base/session.js";
+import type { TenantSessions } from "../session-client.js";
+import { CookieLifetime } from "./cookie-lifetime.js";
+import { callStore, readRecord, revokeMoved } from "./old-records.js";
+import type { SessionOptions, SessionStoreOptions } from "./options.js";
+import { Reporter } from "./reporter.js";
+import {
+  decodeSettings,
+  difference,
+  encodeValues,
+  type SessionValues,
+  subjectIfKnown,
+  valuesOf,
+} from "./session-data.js";
+
+const RECENT_MAX = 10_000;
+
+/** The entry of an id whose session this process has ended, or has not saved yet. */
+export const NO_SESSION = "";
+
+const UNSURE =
+  "the authority has no index entry for this id, so an older version may have created the session. Set allIndexed once no such session can be live";
+
+/** The sessions that have or had one id. */
+interface Found {
+  readonly live: readonly Session[];
+  /** True if the id has a session at the authority, so its old record no longer counts. */
+  readonly isKnown: boolean;
+  /** True if no live session with this id can be missing from `live`. */
+  readonly isComplete: boolean;
+}
+
+/** Finds sessions by `req.sessionID`, at the authority and in the old store. */
+export class SessionDirectory {
+  readonly own: SessionStoreOptions;
+  /** The session that this process last saw under each id. It covers sessions without an index. */
+  readonly recent = new BoundedMap<string, string>(RECENT_MAX, () => undefined);
+  /** The options of the middleware that uses this store. */
+  options: SessionOptions | undefined;
+  reporter = new Reporter(undefined);
+  /** What `get` returned, so that `set` writes only the keys that changed since. */
+  readonly #read = new WeakMap<object, ReadonlyMap<string, string>>();
+
+  constructor(own: SessionStoreOptions) {
+    this.own = own;
+  }
+
+  async get(sessions: TenantSessions, id: string): Promise<SessionValues | null> {
+    const { live, isKnown, isComplete } = await this.#find(sessions, id);
+    const session = live.at(-1);
+    if (session === undefined) {
+      const record = isKnown ? undefined : await this.#readOld(id);
+      if (record === undefined && !isComplete) this.reporter.warn("get found no session", UNSURE);
+      return record ?? null;
+    }
+    const values = valuesOf(session, this.options ?? {});
+    const { maxAge = null } = decodeSettings(session.attributes) ?? {};
+    const cookie = new CookieLifetime(systemClock, { path: "/", httpOnly: true }, maxAge).toJSON();
+    const result = { ...values, cookie };
+    this.#read.set(result, encodeValues(values));
+    return result;
+  }
+
+  async set(sessions: TenantSessions, id: string, values: SessionValues): Promise<void> {
+    const after = encodeValues(values);
+    const { live, isKnown } = await this.#find(sessions, id);
+    const { oldStore } = this.own;
+    if (!isKnown && oldStore?.set !== undefined && (await this.#readOld(id)) !== undefined) {
+      await callStore((done) => oldStore.set?.(id, values as never, done));
+      return;
+    }
+    if (live.length === 0) throw new Error("Cannot set a session that does not exist or has ended");
+    const options = this.options ?? {};
+    for (const session of live) {
+      const before = this.#read.get(values) ?? encodeValues(valuesOf(session, options));
+      const subject = subjectIfKnown(after, options);
+      if (subject !== subjectIfKnown(before, options)) {
+        // Another user needs another token, which only a response can deliver.
+        if (subject !== "") throw new Error("Cannot log a user in through the store");
+        await this.destroy(sessions, id);
+        return;
+      }
+      const changes = difference(before, after);
+      await sessions.update(session.sessionId, { ...changes, invalidateCaches: true });
+    }
+  }
+
+  async destroy(sessions: TenantSessions, id: string): Promise<void> {
+    const { oldStore } = this.own;
+    const hasRecord = (await this.#readOld(id)) !== undefined;
+    if (hasRecord) {
+      await callStore((done) => oldStore?.destroy(id, done));
+      await revokeMoved(sessions, id);
+    }
+    const { live, isComplete } = await this.#find(sessions, id, "expired");
+    for (const { sessionId } of live) {
+      await sessions.revoke({ sessionId }, { reason: "admin", initiatingEntity: "system" });
+    }
+    if (!isComplete && !hasRecord) throw new Error(`Cannot be sure of the logout: ${UNSURE}`);
+    if (live.length === 0) this.recent.set(id, NO_SESSION);
+  }
+
+  /** With `also`, expired sessions count as live, because a policy may allow their recovery. */
+  async #find(sessions: TenantSessions, id: string, also?: "expired"): Promise<Found> {
+    const { clientId = this.options?.clientId ?? "", allIndexed = false } = this.own;
+    const found = await sessions.lookup(id, { clientId });
+    const seenId = this.recent.get(id);
+    const isListed = found.sessions.some(({ sessionId }) => sessionId === seenId);
+    const seen = seenId && !isListed ? await getIfExists(sessions, seenId) : [];
+    const all = [...found.sessions, ...seen].sort((a, b) => a.createdAtMs - b.createdAtMs);
+    const latest = all.at(-1);
+    const isFinal = latest === undefined ? found.wasImported : !mayHaveSuccessor(latest);
+    return {
+      live: all.filter(({ state }) => state === "active" || state === also),
+      isKnown: latest !== undefined || found.wasImported,
+      isComplete: !found.isTruncated && (isFinal || allIndexed || seenId === NO_SESSION),
+    };
+  }
+
+  async #readOld(id: string): Promise<SessionValues | undefined> {
+    const { oldStore } = this.own;
+    return oldStore && (await readRecord(oldStore, id));
+  }
+}
+
+/** A login or logout without `regenerate` passes the id on, perhaps at an older instance. */
+function mayHaveSuccessor({ ended }: Session): boolean {
+  return ended?.reason === "replaced" || ended?.reason === "user-logout";
+}
+
+async function getIfExists(sessions: TenantSessions, sessionId: string): Promise<Session[]> {
+  try {
+    return [await sessions.get(sessionId)];
+  } catch (error) {
+    if (error instanceof SessionAuthorityError && error.reason === "session-not-found") return [];
+    throw error;
+  }
+}

@@ -1,0 +1,112 @@
+import { EventEmitter } from "node:events";
+
+import { errorClassOf } from "../base/errors.js";
+import { argumentError } from "../base/invalid-argument.js";
+import { flag, name, withMethods } from "../options/kinds.js";
+import { readArgument, readOptions } from "../options/read-options.js";
+import type { TenantSessions } from "../session-client.js";
+import { anyStore, type SessionOptions, type SessionStoreOptions } from "./options.js";
+import { Reporter } from "./reporter.js";
+import type { SessionValues } from "./session-data.js";
+import { SessionDirectory } from "./session-directory.js";
+
+/** The callback of a store's method. */
+export type StoreCallback<Result = void> = (error: unknown, result?: Result) => void;
+
+const directories = new WeakMap<object, SessionDirectory>();
+
+/**
+ * An express-session store that reads, changes and ends Coatcheck sessions by `req.sessionID`. Pass
+ * it as the middleware's `store`, and to all code that used your old store. Each method takes a
+ * callback or returns a promise.
+ */
+export class SessionStore extends EventEmitter {
+  readonly #sessions: TenantSessions;
+
+  /**
+   * For a client with several tenants, pass `sessions.tenant(id)`, or use `req.sessionStore`. Throws
+   * an `InvalidArgumentError` for an unknown or invalid option.
+   */
+  constructor(sessions: TenantSessions, options: SessionStoreOptions = {}) {
+    super();
+    const client = withMethods<TenantSessions>("a client from createSessionClient()", ["validate"]);
+    this.#sessions = readArgument(sessions, "sessions", client);
+    const own = readOptions(options, { oldStore: anyStore, clientId: name, allIndexed: flag });
+    directories.set(this, new SessionDirectory(own));
+  }
+
+  /** Returns a live session's data, or `null`. It neither moves the session nor counts as activity. */
+  get(id: string, done?: StoreCallback<SessionValues | null>): Promise<SessionValues | null> {
+    return this.#run(done, null, (directory) => directory.get(this.#sessions, id));
+  }
+
+  /**
+   * Changes a live session's data, and ends the session if that removes its user. It never creates a
+   * session or logs a user in.
+   */
+  set(id: string, values: SessionValues, done?: StoreCallback): Promise<void> {
+    return this.#run(done, undefined, (directory) => directory.set(this.#sessions, id, values));
+  }
+
+  /** Revokes the session. Fails if a live session with this id may remain. */
+  destroy(id: string, done?: StoreCallback): Promise<void> {
+    return this.#run(done, undefined, (directory) => directory.destroy(this.#sessions, id));
+  }
+
+  /** `onError` is the promise's result if the callback receives an error. */
+  // eslint-disable-next-line @typescript-eslint/promise-function-async -- It returns a handled promise
+  #run<Result>(
+    done: StoreCallback<Result> | undefined,
+    onError: Result,
+    operation: (directory: SessionDirectory) => Promise<Result>,
+  ): Promise<Result> {
+    const directory = directoryOf(this);
+    const running = operation(directory);
+    const handled = running.then(
+      (result) => {
+        // Leave the promise chain, so that an exception in the callback is not swallowed.
+        if (done !== undefined) process.nextTick(done, null, result);
+        return result;
+      },
+      (error: unknown) => {
+        if (done !== undefined) process.nextTick(done, error);
+        // The caller may not await the promise either.
+        else directory.reporter.warn("a call to the session store failed", errorClassOf(error));
+        return onError;
+      },
+    );
+    return done === undefined ? running : handled;
+  }
+}
+
+/** Returns the state behind a store. */
+export function directoryOf(store: SessionStore): SessionDirectory {
+  return directories.get(store) ?? new SessionDirectory({});
+}
+
+/** Returns the store for a middleware, and gives it that middleware's options. */
+export function storeFor(sessions: TenantSessions, options: SessionOptions): SessionStore {
+  const { store: given, clientId = "", logger } = options;
+  const isOwn = given instanceof SessionStore;
+  if (given !== undefined && !isOwn) {
+    process.emitWarning(
+      "Coatcheck: code that calls your old store, such as store.destroy, does not reach new sessions. Use new SessionStore(sessions, { oldStore }) in its place",
+    );
+  }
+  const store = isOwn ? given : new SessionStore(sessions, given && { oldStore: given });
+  const directory = directoryOf(store);
+  const taken = directory.own.clientId ?? (directory.options && (directory.options.clientId ?? ""));
+  if (taken !== undefined && taken !== clientId) {
+    throw argumentError("store", "Invalid store: it is for another clientId. Create one for each");
+  }
+  directory.options = options;
+  directory.reporter = new Reporter(logger);
+  return store;
+}
+
+/** Returns a view of a store for one tenant. */
+export function storeOfTenant(store: SessionStore, sessions: TenantSessions): SessionStore {
+  const view = new SessionStore(sessions);
+  directories.set(view, directoryOf(store));
+  return view;
+}

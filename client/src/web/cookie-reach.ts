@@ -1,0 +1,60 @@
+import { isCrossOrigin, isSafeMethod } from "./csrf.js";
+import type { GateOptions } from "./gate-options.js";
+import type { GateRequest } from "./gate-parts.js";
+
+/**
+ * Whether a request and its response can carry the session cookie.
+ *
+ * - `both`: a browser that has the cookie sends it.
+ * - `elsewhere`: the browser may have its token in a cookie for another host or protocol.
+ * - `response`: the browser may withhold the cookie, but can accept a new one.
+ * - `neither`: the browser withholds the cookie and rejects a new one.
+ */
+export type CookieReach = "both" | "elsewhere" | "response" | "neither";
+
+type Described = Pick<GateRequest<unknown>, "method" | "header" | "isEncrypted">;
+type Scope = Pick<GateOptions<unknown>, "cookie" | "imported">;
+
+/**
+ * Derives the reach from a request's headers. A caller can forge them, so a limited reach must never
+ * grant anything.
+ */
+export function cookieReach(request: Described, { cookie = {}, imported }: Scope): CookieReach {
+  const limits = [
+    cookie.secure === false ? "both" : reachByProtocol(request),
+    reachBySite(request, { cookie }),
+  ];
+  if (limits.includes("neither")) return "neither";
+  if (limits.includes("response")) return "response";
+  const isShared = imported?.keep === true && imported.domain !== undefined;
+  return isShared && cookie.domain === undefined ? "elsewhere" : "both";
+}
+
+/** Applies the `SameSite` attribute. */
+export function reachBySite({ method, header }: Described, { cookie = {} }: Scope): CookieReach {
+  const { sameSite = "lax", partitioned = false } = cookie;
+  const site = header("sec-fetch-site");
+  const isCrossSite = site === undefined ? isCrossOrigin(header, []) : site === "cross-site";
+  if (!isCrossSite) return "both";
+  // Each embedding site has its own partitioned cookie.
+  if (sameSite === "none") return partitioned ? "elsewhere" : "both";
+  const destination = header("sec-fetch-dest");
+  if (destination !== undefined && destination !== "document") return "neither";
+  const isLink = destination === "document" && isSafeMethod(method);
+  return isLink && sameSite === "lax" ? "both" : "response";
+}
+
+/** Applies the `Secure` attribute. */
+function reachByProtocol({ header, isEncrypted }: Described): CookieReach {
+  const forwarded =
+    /^\s*(https?)\b/i.exec(header("x-forwarded-proto") ?? "") ??
+    /\bproto="?(https?)\b/i.exec(header("forwarded") ?? "");
+  const protocol = forwarded?.[1]?.toLowerCase() ?? (isEncrypted === true ? "https" : undefined);
+  if (protocol === "https") return "both";
+  // Browsers send this header to the same URLs as a Secure cookie: HTTPS and localhost.
+  if (header("sec-fetch-site") !== undefined) return protocol === undefined ? "both" : "response";
+  const isBrowser = header("user-agent")?.startsWith("Mozilla/") === true;
+  const isLocal = /^(?:localhost|127\.0\.0\.1|\[::1\])(?::|$)/.test(header("host") ?? "");
+  // Any other client may have used HTTPS up to a proxy that does not say so.
+  return protocol === "http" || (isBrowser && !isLocal) ? "neither" : "response";
+}

@@ -1,0 +1,138 @@
+import { promisify } from "node:util";
+
+import type { SessionOptions } from "@coatcheck/client/express-session";
+import type { Request, RequestHandler } from "express";
+import { describe, expect, it } from "vitest";
+
+import { changing, openShop, pause, renew } from "./shop.js";
+
+/** Starts a request that runs `change` only when the test releases it. */
+async function openSlow(options: SessionOptions, change: (request: Request) => unknown) {
+  const slow = pause();
+  const shop = await openShop(options, (app) => {
+    app.get("/slow", slow.handler, changing(change));
+    app.get("/rotate", changing((request) => request.coatcheck.rotate({ trigger: "credential-change" })));
+  });
+  shop.visitor.instances = shop.visitor.instances.slice(0, 1);
+  async function overlap(meanwhile: () => Promise<unknown>) {
+    const pending = shop.visitor.send("/slow");
+    await slow.reached;
+    await meanwhile();
+    slow.release();
+    const { status, headers } = await pending;
+    return [status, headers.getSetCookie().filter((each) => each.startsWith("__Host-session="))];
+  }
+  return { ...shop, overlap };
+}
+
+function logIn(request: Request) {
+  return promisify((done: (error: unknown) => void) => {
+    request.login({ id: 7 }, done);
+  })();
+}
+
+describe("a token that has been replaced", () => {
+  it("is not renewed by a rolling response", async () => {
+    const { visitor, overlap } = await openSlow({ rolling: true }, () => undefined);
+    await visitor.logIn(7);
+
+    expect(await overlap(() => visitor.open("/rotate"))).toEqual([302, []]);
+
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
+  });
+
+  it("is not renewed by a write during its grace period", async () => {
+    const options = { rotation: { everyMs: 60_000 }, cookie: { maxAge: 3_600_000 } };
+    const { clock, visitor, overlap } = await openSlow(options, (request) => (request.session.cart = 1));
+    await visitor.logIn(7);
+    const { token } = visitor;
+
+    const response = await overlap(async () => {
+      clock.shiftMs = 61_000;
+      await visitor.open();
+    });
+
+    expect(response).toEqual([302, []]);
+    expect(visitor.token).not.toBe(token);
+  });
+
+  it("neither starts a session nor ends the current one through regenerate", async () => {
+    const { visitor, sessions, overlap } = await openSlow({}, renew);
+    await visitor.logIn(7);
+
+    expect(await overlap(() => visitor.open("/rotate"))).toEqual([401, []]);
+
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
+    expect((await sessions.list("7")).sessions).toHaveLength(1);
+  });
+});
+
+describe("a login in a session that a concurrent login has replaced", () => {
+  it("succeeds in four parallel requests, which leave one session", async () => {
+    const waiting: (() => void)[] = [];
+    const together: RequestHandler = (_request, _response, next) => {
+      if (waiting.push(next) === 4) for (const release of waiting) release();
+    };
+    const { visitor, sessions } = await openShop({}, (app) => {
+      app.get("/api", together, async (request, response) => {
+        await logIn(request);
+        response.send("ok");
+      });
+    });
+    await visitor.logIn(7);
+
+    const responses = await Promise.all([1, 2, 3, 4].map(() => visitor.read("/api")));
+
+    expect(responses).toEqual(["200 ok", "200 ok", "200 ok", "200 ok"]);
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
+    expect((await sessions.list("7")).sessions).toHaveLength(1);
+  });
+
+  it("gets no token, because a password change may have followed", async () => {
+    const { visitor, sessions, overlap } = await openSlow({}, renew);
+    await visitor.logIn(7);
+
+    const response = await overlap(async () => {
+      await visitor.logIn(7);
+      await visitor.logIn(7);
+      await visitor.open("/rotate");
+    });
+
+    expect(response).toEqual([302, []]);
+    expect((await sessions.list("7")).sessions).toHaveLength(1);
+  });
+
+  it("is refused if that login has been revoked", async () => {
+    const { visitor, sessions, overlap } = await openSlow({}, logIn);
+    const other = visitor.copy();
+    await visitor.logIn(7);
+
+    const response = await overlap(async () => {
+      await visitor.logIn(7);
+      await sessions.revokeSubject("7");
+      await other.logIn(7);
+    });
+
+    expect(response).toEqual([401, []]);
+  });
+});
+
+it("does not copy a revoked session that has no subject", async () => {
+  const { visitor, sessions, stored, overlap } = await openSlow({}, renew);
+  await visitor.open("/set?userId=ada");
+
+  expect(await overlap(async () => await sessions.revoke(await stored()))).toEqual([401, []]);
+});
+
+it.each(["cart=old", "cart=old&userId=bob"])(
+  "keeps a concurrent change in a login without regenerate, after %s",
+  async (query) => {
+    const options = { subject: (values: Record<string, unknown>) => values["userId"] };
+    const { visitor, stored, overlap } = await openSlow(options, (request) => (request.session.userId = "ada"));
+    await visitor.open(`/set?${query}`);
+
+    await overlap(() => visitor.open("/set?cart=new"));
+
+    expect([(await stored()).subject, (await visitor.open()).cart]).toEqual(["ada", "new"]);
+  },
+);
