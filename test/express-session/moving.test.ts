@@ -1,6 +1,7 @@
 import expressSession from "express-session";
 import { describe, expect, it, vi } from "vitest";
 
+import { connect } from "../web/site.js";
 import { call, changing, collectWarnings, openBoth } from "./shop.js";
 
 const DAY_MS = 86_400_000;
@@ -205,7 +206,9 @@ describe.each([{ touch: undefined }, { disableTouch: true }])("an old store with
     const { id } = await both.visitor.logIn(7);
     await both.at(both.current);
     both.clock.shiftMs = 400_000;
-    await both.at(both.current, "/set?cart=hat");
+    // The adapter reports activity in the background, which a jump of the clock would overtake.
+    await connect(both.authority.address).validate(both.visitor.token);
+    expect(await both.at(both.current, "/set?cart=hat")).toMatchObject({ id, user: { id: 7 } });
     return { ...both, id };
   }
 

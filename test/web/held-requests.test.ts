@@ -81,7 +81,8 @@ describe("a request whose body is held back", () => {
     const headers = { cookie: `__Host-session=${token.reveal()}`, "content-type": "text/plain" };
     const answer = await app.inject({ method: "POST", url: "/pay", headers, payload });
 
-    expect(answer).toMatchObject({ statusCode: 401, cookies: [{ maxAge: 0 }] });
+    // The browser may have logged in again meanwhile, so only its next request clears the cookie.
+    expect(answer).toMatchObject({ statusCode: 401, cookies: [] });
   });
 
   it("changes no attribute once a rotation has cut off its token", async () => {

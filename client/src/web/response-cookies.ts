@@ -94,7 +94,7 @@ export class ResponseCookies<Native> {
     if (this.#issued !== undefined) return decision === "set" ? this.#issue(this.#issued) : [];
     if (token === undefined || session === undefined) return [];
     const renewed = decision === "set" ? [this.#parts.cookies.set(token, session)] : [];
-    return [...renewed, ...this.#companions(session)];
+    return [...renewed, ...this.#csrf(session), ...this.#version()];
   }
 
   #begin(intent: CookieInputs["intent"]): void {
@@ -116,17 +116,21 @@ export class ResponseCookies<Native> {
         ? this.#clearRecovery()
         : [cookies.set(recoveryToken, session, "recovery")];
     const imported = options.imported?.keep === true ? [] : this.#clearImported();
-    return [cookies.set(token, session), ...this.#companions(session), ...recovery, ...imported];
+    const own = [cookies.set(token, session), ...this.#csrf(session), ...recovery];
+    return [...own, ...imported, ...this.#version()];
   }
 
-  /** Returns the version cookie after an update, and the CSRF cookie if the browser lacks it. */
-  #companions(session: Session): string[] {
+  /** Returns the CSRF cookie, unless the browser has one for this session. */
+  #csrf(session: Session): string[] {
     const { cookies, csrfTokens } = this.#parts;
-    const version = this.#updated === undefined ? [] : [cookies.setVersion(this.#updated)];
-    const { sessionId } = session;
-    const held = csrfTokens && cookies.read(this.#request.header("cookie"), "csrf");
-    if (csrfTokens === undefined || csrfTokens.verify(sessionId, held)) return version;
-    return [cookies.set(csrfTokens.issue(sessionId), session, "csrf"), ...version];
+    if (csrfTokens === undefined) return [];
+    const held = cookies.read(this.#request.header("cookie"), "csrf");
+    if (csrfTokens.verify(session.sessionId, held)) return [];
+    return [cookies.set(csrfTokens.issue(session.sessionId), session, "csrf")];
+  }
+
+  #version(): string[] {
+    return this.#updated === undefined ? [] : [this.#parts.cookies.setVersion(this.#updated)];
   }
 
   /** Only a logout clears the recovery cookie, because an expired session may be recovered. */
