@@ -45,6 +45,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/settling.lua
 -- @include lib/scope.lua
 -- @include lib/request.lua
+-- @include lib/lost_imports.lua
 
 local CLIENT_CUTOFFS_MAX = 1000
 
@@ -90,6 +91,10 @@ local instant = command.before and math.min(command.before, now)
 local revision = append_cutoff(command, instant)
 if not is_empty then
   put_cutoff(command, { gen = head.gen, seq = head.seq, instant = instant }, existing, spared)
+end
+-- The cutoff also covers imported sessions that Redis has lost and that could be imported again.
+if redis.call('HGET', lost_key, cutoff_field(command)) then
+  note_lost_cutoff(cutoff_field(command), revision, instant, command.except)
 end
 if command.scope == 'tenant' and not instant then
   discount(command.tenant)

@@ -1,3 +1,5 @@
+import type { Revision } from "../../session/revision.js";
+
 /**
  * A command to read, create or extend an import mapping, which links a session from another store
  * to its imported session.
@@ -16,4 +18,22 @@ export interface ImportMappingCommand {
    * mapping that leads to no session, and undefined creates none.
    */
   readonly sessionId?: string | undefined;
+  /**
+   * The import that this mapping completes. A store that can lose writes keeps a copy, so that the
+   * session is not imported again if it was revoked.
+   */
+  readonly imported?: ImportedSession | undefined;
+}
+
+/** The values that decide which revocations cover an imported session. */
+export interface ImportedSession {
+  /** The key of the creation mapping, which is in the session's partition. */
+  readonly ticket: string;
+  readonly keepMs: number;
+  readonly sessionId: string;
+  readonly tenantId: string;
+  readonly clientId: string;
+  readonly subject: string;
+  readonly issued: Revision;
+  readonly createdAtMs: number;
 }

@@ -58,6 +58,7 @@ const DEPARTURE_INTERVAL_MS = 2_000;
 const OPENING: ReadonlySet<ScriptName> = new Set([
   "pull_revocations",
   "reassert_events",
+  "reassert_imports",
   "track_journal",
 ]);
 

@@ -41,6 +41,7 @@ export const SCRIPT_NAMES = [
   "read_statistics",
   "reap_sessions",
   "reassert_events",
+  "reassert_imports",
   "recall_events",
   "replace_session",
   "revoke_device",
