@@ -4,7 +4,8 @@
 -- KEYS[1]  head
 -- ARGV[1]  JSON: generation (the one in which the replay began); generations (a list); segment
 --          (optional: the name of a journal file); lines (optional: the number of that file's
---          lines that have now been applied)
+--          lines that have now been applied); pass (optional: the name of a pass for
+--          reassert_imports.lua, whose progress expires together with that script's records)
 --
 -- Returns {the number of lines of `segment` that have been applied, then for each of
 -- `generations` the last sequence number that the log contains, or -1}
@@ -13,12 +14,14 @@
 
 -- luacheck: read globals head head_key prefix text
 -- luacheck: read globals kept_through refuse_history refuse_moving_slot require_head
+-- luacheck: read globals lost_key write_lost
 
 -- @include lib/base.lua
 
 local command = cjson.decode(ARGV[1])
 
 -- @include lib/kept.lua
+-- @include lib/lost_imports.lua
 
 -- A journal deletes a file some time after the longest session lifetime has passed.
 local MARGIN_MS = 86400000
@@ -28,6 +31,13 @@ if head.gen ~= command.generation then
   refuse_history()
 end
 refuse_moving_slot()
+if command.pass then
+  local field = 'j:' .. command.segment .. ':' .. command.pass
+  if command.lines then
+    write_lost(field, text(command.lines))
+  end
+  return { redis.call('HGET', lost_key, field) or '0' }
+end
 local key = command.segment and prefix .. 'j:' .. command.segment
 if command.lines then
   local lifetime = tonumber(redis.call('HGET', head_key, 'amax') or 0)

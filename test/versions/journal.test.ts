@@ -91,6 +91,31 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     await expectReplayed({ COATCHECK_REDIS_URL: server.url });
   });
 
+  it("may share its directory with imports, which the release skips", async () => {
+    const env = await goBack();
+    const oldId = "an-id-from-the-old-store";
+    const { child, address } = await CURRENT.serve(env);
+    onTestFinished(async () => {
+      await child.kill();
+    });
+    await using client = createService(address, OPTIONS);
+    await outputOf(CURRENT.start(["--target", address, "incident", "end"]));
+    await client.importSession(oldId, { subject: "ada" });
+    await client.revokeSubject("ada");
+    await child.kill("SIGTERM");
+    await restoreBackup();
+
+    await outputOf(release.start(["restore"], env));
+    await outputOf(CURRENT.start(["restore"], env));
+
+    const older = await release.serve(env);
+    onTestFinished(async () => {
+      await older.child.kill();
+    });
+    await using olderClient = createService(older.address, OPTIONS);
+    expect(await olderClient.importSession(oldId, { subject: "ada" })).toBe("ended");
+  });
+
   it.each(["lost", "overflow"])(
     "is refused if it has a recent marker of the kind %s",
     async (kind) => {

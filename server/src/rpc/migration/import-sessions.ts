@@ -29,6 +29,7 @@ import { IMPORT_ITEM_RULES } from "../rules/migration-rules.js";
 import {
   checkAttributes,
   countCreation,
+  type Created,
   factsOf,
   partitionFor,
   refuseUnlessCreated,
@@ -82,6 +83,12 @@ interface Import extends ImportCall {
   readonly keepMs: number;
 }
 
+/** A result, with the session's record if it still has one. */
+interface Found {
+  readonly result: ImportResult;
+  readonly record?: Created["record"] | undefined;
+}
+
 /**
  * Imports one session, or reports its status if it has expired or was imported before. Rejects with
  * the same errors as CreateSession.
@@ -104,16 +111,17 @@ export async function importSession(call: ImportCall, item: ForeignSession): Pro
   if (request.dryRun) return await preview(one);
 
   const known = await environment.store.keepTicket({ ...mapping, keepMs });
-  const result = known === undefined ? await create(one) : await lookUp(one, known);
-  return await afterFirstEffect(publish(one, result));
+  const found = known === undefined ? await create(one) : await lookUp(one, known);
+  return await afterFirstEffect(publish(one, found));
 }
 
 async function preview(one: Import): Promise<ImportResult> {
   const { store } = one.environment;
   const known = await store.keepTicket(one.mapping);
   const published = await store.keepTicket(exchangeMapping(one.id));
+  if (known === VOID) return answer(ImportOutcome.ENDED);
   if (published !== undefined) {
-    return published === known ? await lookUp(one, known) : answer(ImportOutcome.ENDED);
+    return published === known ? (await lookUp(one, known)).result : answer(ImportOutcome.ENDED);
   }
   return { ...answer(ImportOutcome.MISSING), shortened: isShortened(one, admitTerms(one)) };
 }
@@ -135,7 +143,7 @@ function admitTerms({ environment, session }: Import): SessionPolicy {
   return { ...policy, limitAction: "deny", deviceLimitAction: "deny" };
 }
 
-async function create(one: Import): Promise<ImportResult> {
+async function create(one: Import): Promise<Found> {
   const { environment, context, session, mapping, keepMs } = one;
   const { tenantId, subject } = session;
   refuseWhileStopped(environment);
@@ -162,14 +170,12 @@ async function create(one: Import): Promise<ImportResult> {
     // Void the mapping so that later imports also skip this session. Otherwise it could be imported
     // after "log out everywhere" frees capacity.
     const held = await environment.store.keepTicket({ ...mapping, keepMs, sessionId: VOID });
-    return held === VOID ? answer(ImportOutcome.OVER_LIMIT) : await lookUp(one, held);
+    return held === VOID ? { result: answer(ImportOutcome.OVER_LIMIT) } : await lookUp(one, held);
   }
   const created = refuseUnlessCreated(result);
   countCreation(environment, created);
-  return {
-    ...answer(ImportOutcome.IMPORTED, created.sessionId),
-    shortened: isShortened(one, policy),
-  };
+  const imported = answer(ImportOutcome.IMPORTED, created.sessionId);
+  return { result: { ...imported, shortened: isShortened(one, policy) }, record: created.record };
 }
 
 async function recordOf({ store }: SessionEnvironment, sessionId: string) {
@@ -177,12 +183,10 @@ async function recordOf({ store }: SessionEnvironment, sessionId: string) {
   return await store.read(sessionId, undefined, { decrypt: false });
 }
 
-async function lookUp({ environment }: Import, sessionId = VOID): Promise<ImportResult> {
+async function lookUp({ environment }: Import, sessionId = VOID): Promise<Found> {
   const record = await recordOf(environment, sessionId);
-  return answer(
-    record?.state === "active" ? ImportOutcome.PRESENT : ImportOutcome.ENDED,
-    sessionId,
-  );
+  const outcome = record?.state === "active" ? ImportOutcome.PRESENT : ImportOutcome.ENDED;
+  return { result: answer(outcome, sessionId), record };
 }
 
 /**
@@ -190,10 +194,20 @@ async function lookUp({ environment }: Import, sessionId = VOID): Promise<Import
  * logged out in the meantime or the old id now belongs to another subject, who must not get the
  * first subject's session. Both the mapped session and this one are then revoked.
  */
-async function publish(one: Import, result: ImportResult): Promise<ImportResult> {
+async function publish(one: Import, { result, record }: Found): Promise<ImportResult> {
+  const { environment, session, mapping, keepMs } = one;
   const { sessionId } = result;
-  const command = { ...exchangeMapping(one.id), keepMs: one.keepMs, sessionId };
-  const published = await one.environment.store.keepTicket(command);
+  const command = { ...exchangeMapping(one.id), keepMs };
+  const imported = record && {
+    ...{ ticket: mapping.ticket, keepMs, sessionId },
+    ...{ tenantId: session.tenantId, clientId: session.clientId, subject: session.subject },
+    ...{ issued: record.issued, createdAtMs: record.createdAtMs },
+  };
+  // A repeated import only extends the mapping, so that the store does not journal it again.
+  const isNew = result.outcome === ImportOutcome.IMPORTED;
+  const published =
+    (isNew ? undefined : await environment.store.keepTicket(command)) ??
+    (await environment.store.keepTicket({ ...command, sessionId, imported }));
   if (published === sessionId) return result;
   await end(one, published);
   await end(one, sessionId);

@@ -1,10 +1,17 @@
 import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import type { Revision } from "../../../session/revision.js";
-import { codeOf, type JournalDirectory, type Segment } from "../journal/journal-directory.js";
+import {
+  codeOf,
+  type JournalDirectory,
+  type JournalScan,
+  type Segment,
+} from "../journal/journal-directory.js";
+import { importLane, type JournalEvent } from "../journal/segment.js";
 import type { RedisLink } from "../link/redis-link.js";
-import { ReplyList } from "../reply/reply.js";
 import { reassertSome, STEP } from "./reassert-events.js";
+import { reassertImports } from "./reassert-imports.js";
+import { findLost, type ReplayTarget, track } from "./track-journal.js";
 
 /** The time until a replay is repeated if part of a journal could not be read, in ms. */
 const RETRY_MS = 60_000;
@@ -18,13 +25,33 @@ interface ReplayOptions {
   readonly onReplayed: (partition: number, replayed: number) => void;
 }
 
-/** The partition and generation in which a replay runs, and the connection that it uses. */
-interface Target {
-  readonly link: RedisLink;
-  readonly partition: number;
-  readonly generation: number;
+/** A running replay. */
+interface Target extends ReplayTarget {
   /** The number of replayed events that had an effect, or undefined while none was lost. */
   replayed?: number;
+}
+
+/** One pass over the journals. Redis stores the progress of each pass separately. */
+interface Pass {
+  /** The `pass` argument of `track_journal.lua`. */
+  readonly name?: string;
+  /** Returns the number under which a journal has the partition's lines for this pass. */
+  readonly lane: (partition: number) => number;
+  readonly replay: (target: Target, lost: readonly JournalEvent[]) => Promise<void>;
+}
+
+/** Events are read twice, because an older release may have done the first pass and no other. */
+const PASSES: readonly Pass[] = [
+  { lane: (partition) => partition, replay: replayEvents },
+  { name: "events", lane: (partition) => partition, replay: replayForImports },
+  { name: "imports", lane: importLane, replay: replayForImports },
+];
+
+/** A journal that has been scanned. */
+interface Source {
+  readonly directory: JournalDirectory;
+  readonly scan: JournalScan;
+  readonly isLost: (revision: Revision) => boolean;
 }
 
 /**
@@ -74,7 +101,15 @@ export class JournalReplay {
     const { partition, generation } = target;
     const failures: string[] = [];
     try {
-      for (const directory of directories) failures.push(...(await this.#apply(target, directory)));
+      const sources: Source[] = [];
+      for (const directory of directories) {
+        const scan = await directory.scan().catch(codeOf);
+        failures.push(...(typeof scan === "string" ? [scan] : scan.unreadable));
+        if (typeof scan !== "string") sources.push(await openSource(target, directory, scan));
+      }
+      for (const pass of PASSES) {
+        for (const source of sources) failures.push(...(await applyPass(target, pass, source)));
+      }
     } finally {
       if (target.replayed !== undefined) onReplayed(partition, target.replayed);
     }
@@ -88,68 +123,60 @@ export class JournalReplay {
     }
     this.#applied.set(partition, { generation, untilMs });
   }
+}
 
-  /** Replays one journal. Returns the failures to read it, and rejects if Redis fails. */
-  async #apply(target: Target, directory: JournalDirectory): Promise<readonly string[]> {
-    const { link, partition } = target;
-    const scan = await directory.scan().catch(codeOf);
-    if (typeof scan === "string") return [scan];
-    const incident = scan.state.incidents[partition];
-    if (incident !== undefined) link.knowledge.incidents.note(partition, incident);
-    const revisions = scan.segments.flatMap(({ latest }) => latest);
-    const own = revisions.filter((revision) => revision.partition === partition);
-    const generations = [...new Set(own.map(({ generation }) => generation))];
-    const reply = await track(target, { generations });
-    const kept = new Map(generations.map((each, index) => [each, reply.number(index + 1)]));
-    function isLost(revision: Revision): boolean {
-      const keptThrough = kept.get(revision.generation) ?? -1;
-      return revision.partition === partition && revision.sequence > keptThrough;
-    }
-    const failures = [...scan.unreadable];
-    for (const segment of scan.segments.filter(({ latest }) => latest.some(isLost))) {
-      const failure = await this.#applySegment(target, { directory, segment, isLost });
-      if (failure !== undefined) failures.push(failure);
-    }
-    return failures;
+async function openSource(
+  target: Target,
+  directory: JournalDirectory,
+  scan: JournalScan,
+): Promise<Source> {
+  const { link, partition } = target;
+  const incident = scan.state.incidents[partition];
+  if (incident !== undefined) link.knowledge.incidents.note(partition, incident);
+  const lanes = [partition, importLane(partition)];
+  const revisions = scan.segments.flatMap(({ latest }) => latest);
+  const own = revisions.filter((revision) => lanes.includes(revision.partition));
+  return { directory, scan, isLost: await findLost(target, own) };
+}
+
+/** Runs a pass over one journal. Returns the failures to read it, and rejects if Redis fails. */
+async function applyPass(target: Target, pass: Pass, source: Source): Promise<readonly string[]> {
+  const { directory, scan, isLost } = source;
+  const lane = pass.lane(target.partition);
+  function hasLost({ latest }: Segment): boolean {
+    return latest.some((revision) => revision.partition === lane && isLost(revision));
   }
-
-  async #applySegment(
-    target: Target,
-    source: {
-      readonly directory: JournalDirectory;
-      readonly segment: Segment;
-      readonly isLost: (revision: Revision) => boolean;
-    },
-  ): Promise<string | undefined> {
-    const { link, partition } = target;
-    const { directory, segment, isLost } = source;
-    const applied = (await track(target, { segment: segment.name })).number(0);
-    if (applied >= segment.lines) return undefined;
-    const events = await directory.events(segment, partition, applied).catch(codeOf);
-    if (typeof events === "string") return `${segment.name}: ${events}`;
-    const lost = events
-      .filter(({ revision }) => isLost(revision))
-      .map(({ revision, effect }) => ({ first: revision, place: revision, effect }));
-    for (let first = 0; first < lost.length; first += STEP) {
-      const result = await reassertSome(link, partition, lost.slice(first, first + STEP));
-      target.replayed = (target.replayed ?? 0) + result.replayed;
+  const failures: string[] = [];
+  for (const segment of scan.segments.filter(hasLost)) {
+    const progress = { segment: segment.name, ...(pass.name !== undefined && { pass: pass.name }) };
+    const applied = (await track(target, progress)).number(0);
+    if (applied >= segment.lines) continue;
+    const events = await directory.events(segment, lane, applied).catch(codeOf);
+    if (typeof events === "string") {
+      failures.push(`${segment.name}: ${events}`);
+      continue;
     }
-    await track(target, { segment: segment.name, lines: segment.lines });
-    return undefined;
+    const lost = events.filter(({ revision }) => isLost(revision));
+    await pass.replay(target, lost);
+    await track(target, { ...progress, lines: segment.lines });
+  }
+  return failures;
+}
+
+async function replayEvents(target: Target, events: readonly JournalEvent[]): Promise<void> {
+  const lost = events.map(({ revision, effect }) => ({ first: revision, place: revision, effect }));
+  for (let first = 0; first < lost.length; first += STEP) {
+    const result = await reassertSome(
+      target.link,
+      target.partition,
+      lost.slice(first, first + STEP),
+    );
+    target.replayed = (target.replayed ?? 0) + result.replayed;
   }
 }
 
-/** Calls `track_journal.lua`, whose header describes the command and the reply. */
-async function track(
-  { link, partition, generation }: Target,
-  command: { generations?: readonly number[]; segment?: string; lines?: number },
-): Promise<ReplyList> {
-  return new ReplyList(
-    await link.send("track_journal", {
-      partition,
-      attempt: "compare the revocation journal with Redis",
-      keys: [link.keys.head(partition)],
-      args: [JSON.stringify({ generation, generations: [], ...command })],
-    }),
-  );
+async function replayForImports(target: Target, lost: readonly JournalEvent[]): Promise<void> {
+  const effects = lost.map(({ effect }) => effect);
+  const ended = await reassertImports(target, effects);
+  if (ended > 0) target.replayed = (target.replayed ?? 0) + ended;
 }

@@ -6,13 +6,16 @@ import type { StoreCondition } from "../../store-measure.js";
 import type { StoreOptions } from "../../store.js";
 import { JournalDirectory } from "../journal/journal-directory.js";
 import { Journal } from "../journal/journal.js";
+import { importLane } from "../journal/segment.js";
 import { EventMemory } from "../link/event-memory.js";
 import { HistoryReport } from "../link/history-report.js";
+import { ImportMemory } from "../link/import-memory.js";
 import { IncidentMemory } from "../link/incident-memory.js";
 import { PartitionKnowledge } from "../link/partition-knowledge.js";
 import type { RedisLink } from "../link/redis-link.js";
 import { JournalReplay } from "./journal-replay.js";
 import { effectOf, reassertEvents } from "./reassert-events.js";
+import { reassertRememberedImports } from "./reassert-imports.js";
 
 /** The default of `rememberForMs`. Five minutes is meant to outlast a failover. */
 const REMEMBER_FOR_MS = 300_000;
@@ -65,8 +68,8 @@ interface RepairOptions extends RepairSources, StoreOptions {
 }
 
 /**
- * Keeps copies of the revocations and the incident mode, in memory and in the optional journal, and
- * writes them to Redis again after a failover or restore has lost them.
+ * Keeps copies of the revocations, import mappings and the incident mode, in memory and in the
+ * optional journal, and writes them to Redis again after a failover or restore has lost them.
  */
 export class LossRepair {
   readonly knowledge: PartitionKnowledge;
@@ -88,18 +91,28 @@ export class LossRepair {
       });
     this.#clock = clock;
     this.#journal = journal;
+    const keptMs = options.rememberForMs ?? REMEMBER_FOR_MS;
     const events = new EventMemory({
       clock,
-      keptMs: options.rememberForMs ?? REMEMBER_FOR_MS,
+      keptMs,
       keptMax: options.logRetention,
       onNew: (event) => {
         journal?.append({ revision: event.revision, atMs: event.atMs, effect: effectOf(event) });
+      },
+    });
+    const imports = new ImportMemory({
+      clock,
+      keptMs,
+      onNew: ({ revision, effect }) => {
+        const lane = { ...revision, partition: importLane(revision.partition) };
+        journal?.append({ revision: lane, atMs: Math.ceil(this.knowledge.now()), effect });
       },
     });
     const incidents = new IncidentMemory((partition, incident) => {
       journal?.note({ incidents: { [partition]: incident } });
     });
     this.knowledge = new PartitionKnowledge(clock, events, {
+      imports,
       incidents,
       saved: journal?.saved.bind(journal),
     });
@@ -155,8 +168,21 @@ export class LossRepair {
    * only they can name a subject to watchers.
    */
   async repair(link: RedisLink, head: Revision): Promise<void> {
-    if (this.knowledge.events.isHeldBy(head)) await this.#replay?.apply(link, head);
-    else this.#report.noteReassertion(await reassertEvents(link, head.partition));
+    if (this.knowledge.events.isHeldBy(head)) {
+      await this.#replay?.apply(link, head);
+      return;
+    }
+    const { knowledge } = this;
+    const { partition } = head;
+    const { generation } = knowledge.history(partition);
+    const strays = knowledge.events.strays(partition);
+    // Imports go first, because replaying the events marks the generation as repaired.
+    const ended = await reassertRememberedImports({ link, partition, generation });
+    this.#report.noteReassertion({ lost: 0, replayed: ended });
+    // If more may have been lost meanwhile, the caller pulls and repairs again.
+    if (generation !== knowledge.history(partition).generation) return;
+    if (strays !== knowledge.events.strays(partition)) return;
+    this.#report.noteReassertion(await reassertEvents(link, partition));
   }
 
   condition(): Pick<StoreCondition, "eventsLost" | "eventsReasserted" | "wentBack" | "journal"> {

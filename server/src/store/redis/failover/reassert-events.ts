@@ -14,7 +14,7 @@ import { encodeRevision, ReplyList } from "../reply/reply.js";
 export const STEP = 10;
 
 /** The method and caller that the audit trail shows for replayed events. */
-const ORIGIN = { method: "reassertion", caller: "coatcheck" };
+export const ORIGIN = { method: "reassertion", caller: "coatcheck" };
 
 /** An event to replay. A log that contains either revision has the event's effect. */
 interface Replay {

@@ -1,5 +1,6 @@
 import { crc32 } from "node:zlib";
 
+import { PARTITION_COUNT } from "../../../session/partition.js";
 import type { Revision } from "../../../session/revision.js";
 import type { StoredIncident } from "../link/incident-memory.js";
 
@@ -10,6 +11,8 @@ import type { StoredIncident } from "../link/incident-memory.js";
  *   <crc> <partition> <generation> <sequence> <time> <the event's effect as JSON>
  *   <crc> state <JSON>
  *   <crc> receipt <JSON>
+ *
+ * An import mapping is written like an event, under the number from `importLane`.
  *
  * A segment is never appended to after a failed write or a restart. Text after the last line break
  * is therefore a torn write, which was never acknowledged, and any other invalid line is damage.
@@ -72,6 +75,14 @@ export interface SegmentSummary {
   readonly state: JournalState;
   readonly receipts: readonly Receipt[];
   readonly isDamaged: boolean;
+}
+
+/**
+ * Returns the number that stands for the partition in the lines of its import mappings. Release
+ * 88e20c3d treats an unknown kind of line as damage, but retains these lines and replays none.
+ */
+export function importLane(partition: number): number {
+  return PARTITION_COUNT + partition;
 }
 
 /** Encodes an event as a line. */

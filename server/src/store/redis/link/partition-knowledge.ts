@@ -4,6 +4,7 @@ import { TimeFloor } from "../../time-floor.js";
 import { decodeEvents } from "../reply/decode-event.js";
 import { type Reply, ReplyList } from "../reply/reply.js";
 import type { EventMemory } from "./event-memory.js";
+import { ImportMemory } from "./import-memory.js";
 import { IncidentMemory } from "./incident-memory.js";
 
 /*
@@ -70,7 +71,7 @@ interface FoundHistory {
   readonly found: string;
 }
 
-type Copies = Pick<PartitionKnowledge, "incidents" | "saved">;
+type Copies = Pick<PartitionKnowledge, "imports" | "incidents" | "saved">;
 
 interface Known {
   readonly floor: TimeFloor;
@@ -81,6 +82,8 @@ interface Known {
 export class PartitionKnowledge {
   /** The recent events, which are replayed if Redis loses them. */
   readonly events: EventMemory;
+  /** The recent import mappings, which are replayed together with the events. */
+  readonly imports: ImportMemory;
   /** The latest incident modes, which are stored again if Redis loses them. */
   readonly incidents: IncidentMemory;
   /** Waits until the journal has the events and incident modes. Undefined without a journal. */
@@ -92,9 +95,14 @@ export class PartitionKnowledge {
   constructor(
     clock: Clock,
     events: EventMemory,
-    { incidents = new IncidentMemory(), saved }: Partial<Copies> = {},
+    {
+      imports = new ImportMemory({ clock, keptMs: 0 }),
+      incidents = new IncidentMemory(),
+      saved,
+    }: Partial<Copies> = {},
   ) {
     this.events = events;
+    this.imports = imports;
     this.incidents = incidents;
     this.saved = saved;
     this.#clock = clock;

@@ -1,0 +1,36 @@
+import type { Revision } from "../../../session/revision.js";
+import type { RedisLink } from "../link/redis-link.js";
+import { ReplyList } from "../reply/reply.js";
+
+/** The partition and generation in which a replay runs, and the connection that it uses. */
+export interface ReplayTarget {
+  readonly link: Pick<RedisLink, "auditArgument" | "keys" | "knowledge" | "logArguments" | "send">;
+  readonly partition: number;
+  readonly generation: number;
+}
+
+/** Calls `track_journal.lua`, whose header describes the command and the reply. */
+export async function track(
+  { link, partition, generation }: ReplayTarget,
+  command: { generations?: readonly number[]; segment?: string; lines?: number; pass?: string },
+): Promise<ReplyList> {
+  return new ReplyList(
+    await link.send("track_journal", {
+      partition,
+      attempt: "compare the revocation journal with Redis",
+      keys: [link.keys.head(partition)],
+      args: [JSON.stringify({ generation, generations: [], ...command })],
+    }),
+  );
+}
+
+/** Returns a test for whether the partition's log lacks a revision from one of these generations. */
+export async function findLost(
+  target: ReplayTarget,
+  revisions: readonly Revision[],
+): Promise<(revision: Revision) => boolean> {
+  const generations = [...new Set(revisions.map(({ generation }) => generation))];
+  const reply = await track(target, { generations });
+  const kept = new Map(generations.map((each, index) => [each, reply.number(index + 1)]));
+  return ({ generation, sequence }) => sequence > (kept.get(generation) ?? -1);
+}
