@@ -14,12 +14,18 @@ import { serve } from "./two-shops.js";
 it("keeps a moved session through plain-HTTP visits and a cross-site POST", async () => {
   const { clock, sessions, old, current } = await openBoth({ saveUninitialized: true }, (app) => {
     app.all("/who", (request, response) => {
-      const names = [...(request.headers.cookie ?? "").matchAll(/([^ ;=]+)=/g)].map(([, name]) => name);
-      response.type("text").send(`${JSON.stringify(request.user ?? null)} with ${names.sort().join()}`);
+      const names = [...(request.headers.cookie ?? "").matchAll(/([^ ;=]+)=/g)].map(
+        ([, name]) => name,
+      );
+      response
+        .type("text")
+        .send(`${JSON.stringify(request.user ?? null)} with ${names.sort().join()}`);
     });
   });
   let running = old;
-  const tls = createServer(new TestCa().issue({ names: "DNS:shop.test" }), (...given) => running.emit("request", ...given));
+  const tls = createServer(new TestCa().issue({ names: "DNS:shop.test" }), (...given) =>
+    running.emit("request", ...given),
+  );
   await once(tls.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => {
     tls.close().closeAllConnections();

@@ -10,10 +10,15 @@ async function openWith(options: SessionOptions) {
   const shop = await openShop({ cookie: { maxAge: HOUR_MS }, ...options }, (app) => {
     app.get(
       "/for/:hours",
-      changing((request) => (request.session.cookie.maxAge = Number(request.params["hours"]) * HOUR_MS)),
+      changing(
+        (request) => (request.session.cookie.maxAge = Number(request.params["hours"]) * HOUR_MS),
+      ),
     );
     app.get("/renew", changing(renew));
-    app.get("/end", changing((request) => call(request, "destroy")));
+    app.get(
+      "/end",
+      changing((request) => call(request, "destroy")),
+    );
   });
   async function idleHours() {
     const { idleExpiresAtMs = 0, lastSeenAtMs } = await shop.stored();
@@ -53,7 +58,10 @@ describe("a change of maxAge", () => {
     const attributes = { id: "x", cookie: '{"maxAge":3600000,"idleMs":3600000}' };
     const lifetime = { idleTimeoutMs: HOUR_MS / 2, maxIdleTimeoutMs: 100 * HOUR_MS };
     const { token } = await sessions.create({ policy: "express-session", attributes, ...lifetime });
-    visitor.jar.setCookieSync(`__Host-session=${token.reveal()}; Secure; Path=/`, "https://shop.example");
+    visitor.jar.setCookieSync(
+      `__Host-session=${token.reveal()}; Secure; Path=/`,
+      "https://shop.example",
+    );
 
     await visitor.open("/for/24");
 
@@ -81,7 +89,9 @@ it("gives a new login a new deadline", async () => {
   clock.shiftMs = HOUR_MS / 2;
   await visitor.logIn(7);
 
-  expect((await stored()).absoluteExpiresAtMs - before.absoluteExpiresAtMs).toBeGreaterThanOrEqual(HOUR_MS / 2);
+  expect((await stored()).absoluteExpiresAtMs - before.absoluteExpiresAtMs).toBeGreaterThanOrEqual(
+    HOUR_MS / 2,
+  );
 });
 
 it("ends a session that names a user but was created before the subject option", async () => {
@@ -115,12 +125,15 @@ describe("a request from another device than the policy allows", () => {
     expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
   });
 
-  it.each(["/end", "/logout", "/login?username=8&password=right"])("revokes the session by %s", async (path) => {
-    const { visitor, stored } = await openWith(options);
-    await visitor.logIn(7);
+  it.each(["/end", "/logout", "/login?username=8&password=right"])(
+    "revokes the session by %s",
+    async (path) => {
+      const { visitor, stored } = await openWith(options);
+      await visitor.logIn(7);
 
-    await visitor.copy().send(path, { headers });
+      await visitor.copy().send(path, { headers });
 
-    expect(await stored()).toMatchObject({ state: "revoked" });
-  });
+      expect(await stored()).toMatchObject({ state: "revoked" });
+    },
+  );
 });

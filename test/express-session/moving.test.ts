@@ -25,7 +25,13 @@ it("moves a session with its data and id, once for concurrent requests", async (
 });
 
 it("keeps the lifetime, and the old record alive", async () => {
-  const { oldStore: store, current, visitor, at, stored } = await openBoth({ cookie: { maxAge: 7 * DAY_MS } });
+  const {
+    oldStore: store,
+    current,
+    visitor,
+    at,
+    stored,
+  } = await openBoth({ cookie: { maxAge: 7 * DAY_MS } });
   const { id } = await visitor.logIn(7);
   await at(current);
   const touch = vi.spyOn(store, "touch");
@@ -245,9 +251,15 @@ describe.each([{ touch: undefined }, { disableTouch: true }])("an old store with
 });
 
 it("extends the old record at once when maxAge grows", async () => {
-  const { oldStore, visitor, at, current } = await openBoth({ cookie: { maxAge: 60_000 } }, (app) => {
-    app.get("/remember", changing((request) => (request.session.cookie.maxAge = DAY_MS)));
-  });
+  const { oldStore, visitor, at, current } = await openBoth(
+    { cookie: { maxAge: 60_000 } },
+    (app) => {
+      app.get(
+        "/remember",
+        changing((request) => (request.session.cookie.maxAge = DAY_MS)),
+      );
+    },
+  );
   await visitor.logIn(7);
   await at(current);
   const touch = vi.spyOn(oldStore, "touch");
@@ -259,7 +271,10 @@ it("extends the old record at once when maxAge grows", async () => {
 
 it("lets a Passport user without an id stay logged in and sign out", async () => {
   const { oldStore, visitor, at, current } = await openBoth({}, (app) => {
-    app.get("/old", changing((request) => Reflect.set(request.session, "passport", { user: { name: "ada" } })));
+    app.get(
+      "/old",
+      changing((request) => Reflect.set(request.session, "passport", { user: { name: "ada" } })),
+    );
   });
   await visitor.open("/old");
   const thief = visitor.copy();
@@ -280,7 +295,10 @@ it.each([
   ["that must stay", { name: "__session", exactName: true }, "__session"],
 ])("moves a session whose cookie has a name %s", async (_name, options, name) => {
   const { visitor, at, current } = await openBoth(options, (app) => {
-    app.get("/end", changing((request) => call(request, "destroy")));
+    app.get(
+      "/end",
+      changing((request) => call(request, "destroy")),
+    );
   });
   await visitor.logIn(7);
   await at(current);

@@ -36,10 +36,7 @@ it.each<[SessionOptions, string]>([
     { name: "__Host-sid", cookie: { sameSite: true } },
     "__Host-coatcheck-sid=…; Path=/; HttpOnly; Secure; SameSite=Strict",
   ],
-  [
-    { name: "__session", exactName: true },
-    "__session=…; Path=/; HttpOnly; Secure; SameSite=Lax",
-  ],
+  [{ name: "__session", exactName: true }, "__session=…; Path=/; HttpOnly; Secure; SameSite=Lax"],
   [
     { cookie: { domain: "Shop.example" } },
     "__Secure-session=…; Domain=shop.example; Path=/; HttpOnly; Secure; SameSite=Lax",

@@ -11,7 +11,10 @@ async function openSlow(options: SessionOptions, change: (request: Request) => u
   const slow = pause();
   const shop = await openShop(options, (app) => {
     app.get("/slow", slow.handler, changing(change));
-    app.get("/rotate", changing((request) => request.coatcheck.rotate({ trigger: "credential-change" })));
+    app.get(
+      "/rotate",
+      changing((request) => request.coatcheck.rotate({ trigger: "credential-change" })),
+    );
   });
   shop.visitor.instances = shop.visitor.instances.slice(0, 1);
   async function overlap(meanwhile: () => Promise<unknown>) {
@@ -43,7 +46,10 @@ describe("a token that has been replaced", () => {
 
   it("is not renewed by a write during its grace period", async () => {
     const options = { rotation: { everyMs: 60_000 }, cookie: { maxAge: 3_600_000 } };
-    const { clock, visitor, overlap } = await openSlow(options, (request) => (request.session.cart = 1));
+    const { clock, visitor, overlap } = await openSlow(
+      options,
+      (request) => (request.session.cart = 1),
+    );
     await visitor.logIn(7);
     const { token } = visitor;
 
@@ -128,7 +134,10 @@ it.each(["cart=old", "cart=old&userId=bob"])(
   "keeps a concurrent change in a login without regenerate, after %s",
   async (query) => {
     const options = { subject: (values: Record<string, unknown>) => values["userId"] };
-    const { visitor, stored, overlap } = await openSlow(options, (request) => (request.session.userId = "ada"));
+    const { visitor, stored, overlap } = await openSlow(
+      options,
+      (request) => (request.session.userId = "ada"),
+    );
     await visitor.open(`/set?${query}`);
 
     await overlap(() => visitor.open("/set?cart=new"));

@@ -63,16 +63,21 @@ it("shows the user to express-socket.io-session, which saves a change and surviv
   const share = createRequire(import.meta.url)("express-socket.io-session") as (
     ...given: unknown[]
   ) => () => void;
-  new Server(server).use(share(session(sessions), { autoSave: true })).on("connection", (socket) => {
-    socket.on("add", (cart: string, reply: (passport: unknown) => void) => {
-      const values = Reflect.get(socket.handshake, "session") as Record<string, unknown>;
-      values["cart"] = cart;
-      reply(values["passport"]);
+  new Server(server)
+    .use(share(session(sessions), { autoSave: true }))
+    .on("connection", (socket) => {
+      socket.on("add", (cart: string, reply: (passport: unknown) => void) => {
+        const values = Reflect.get(socket.handshake, "session") as Record<string, unknown>;
+        values["cart"] = cart;
+        reply(values["passport"]);
+      });
     });
-  });
   async function add(cart: string): Promise<unknown> {
     const client = dial(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, {
-      extraHeaders: { cookie: `__Host-session=${visitor.token ?? ""}`, "x-forwarded-proto": "https" },
+      extraHeaders: {
+        cookie: `__Host-session=${visitor.token ?? ""}`,
+        "x-forwarded-proto": "https",
+      },
       forceNew: true,
     });
     onTestFinished(() => {

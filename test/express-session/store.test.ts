@@ -82,7 +82,11 @@ it.each([
   await store.set(id, values);
 
   const { state, attributes } = await stored();
-  expect([state, attributes.get("cart"), attributes.get("theme")]).toEqual([expected, cart, "dark"]);
+  expect([state, attributes.get("cart"), attributes.get("theme")]).toEqual([
+    expected,
+    cart,
+    "dark",
+  ]);
 });
 
 it("neither revives a session nor logs a user in through set", async () => {
@@ -108,7 +112,10 @@ it("cannot be sure of a session without an index entry, unless it has seen it", 
   await expect(store.destroy(attributes.id)).rejects.toThrow("Cannot be sure");
   await new SessionStore(sessions, { allIndexed: true }).destroy("unknown");
   visitor.instances = [await start({ store })];
-  visitor.jar.setCookieSync(`__Host-session=${token.reveal()}; Secure; Path=/`, "https://shop.example");
+  visitor.jar.setCookieSync(
+    `__Host-session=${token.reveal()}; Secure; Path=/`,
+    "https://shop.example",
+  );
   await visitor.open();
   await store.destroy(attributes.id);
 

@@ -62,7 +62,11 @@ describe.each(Object.entries(WEB_FRAMEWORKS))("in %s", (_name, framework) => {
       },
     });
 
-    expect([slow.is, slow.cookies, (await browser.get("open")).is]).toEqual(["401 revoked", [], "200 ada"]);
+    expect([slow.is, slow.cookies, (await browser.get("open")).is]).toEqual([
+      "401 revoked",
+      [],
+      "200 ada",
+    ]);
   });
 
   it("reports no theft if a second host sees a shared old cookie", async () => {
@@ -77,7 +81,9 @@ describe.each(Object.entries(WEB_FRAMEWORKS))("in %s", (_name, framework) => {
     clock.shiftMs = 120_000;
 
     expect((await second.get("open", { headers })).is).toBe("200 nobody");
-    expect((await second.post((coatcheck) => coatcheck.ensure(), { headers })).cookies).toHaveLength(1);
+    expect(
+      (await second.post((coatcheck) => coatcheck.ensure(), { headers })).cookies,
+    ).toHaveLength(1);
 
     expect((await browser.get("open", { headers })).is).toBe("200 ada");
   });

@@ -7,7 +7,9 @@ import { decodeSettings, IDLE_MAX_MS } from "./session-data.js";
 /** True if a login's details limit its session. */
 export function hasLimits({ policy, ...details }: LoginDetails): boolean {
   const { idleTimeoutMs, maxIdleTimeoutMs, absoluteTimeoutMs, notAfterMs } = details;
-  return (policy ?? idleTimeoutMs ?? maxIdleTimeoutMs ?? absoluteTimeoutMs ?? notAfterMs) !== undefined;
+  return (
+    (policy ?? idleTimeoutMs ?? maxIdleTimeoutMs ?? absoluteTimeoutMs ?? notAfterMs) !== undefined
+  );
 }
 
 /** Returns a session's idle timeout. */

@@ -1,15 +1,7 @@
 import type { Request } from "express";
 
 import { argumentError, wrongValue } from "../base/invalid-argument.js";
-import {
-  callback,
-  flag,
-  type Kind,
-  name,
-  oneOf,
-  text,
-  withMethods,
-} from "../options/kinds.js";
+import { callback, flag, type Kind, name, oneOf, text, withMethods } from "../options/kinds.js";
 import { nested, readOptions, type Shape } from "../options/read-options.js";
 import type { CsrfOptions, GateOptions } from "../web/gate-options.js";
 import type { LoginOptions } from "../web/request-session.js";
@@ -67,7 +59,10 @@ export interface SessionCookieOptions {
 }
 
 /** The details of a login that the `login` option can add. */
-export type LoginDetails = Omit<LoginOptions, "subject" | "attributes" | "removeAttributes" | "label">;
+export type LoginDetails = Omit<
+  LoginOptions,
+  "subject" | "attributes" | "removeAttributes" | "label"
+>;
 
 /** The gate's options that this adapter passes on. */
 type SharedOptions = Pick<

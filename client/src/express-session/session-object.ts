@@ -77,5 +77,8 @@ export function unavailableSession(error: unknown): SessionObject {
     if (typeof done === "function") process.nextTick(done, error);
   }
   const operations = { save: fail, reload: fail, regenerate: fail, destroy: fail };
-  return new SessionObject(operations, { id: "", cookie: new CookieLifetime(systemClock, {}, null) });
+  return new SessionObject(operations, {
+    id: "",
+    cookie: new CookieLifetime(systemClock, {}, null),
+  });
 }

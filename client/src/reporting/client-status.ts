@@ -103,7 +103,9 @@ export interface PartitionStatus {
   readonly leaseAgeMs: number | undefined;
 }
 
-type AddedCounters = Readonly<Pick<ValidationCounters, "refusalsReported" | "refusalsDropped" | "withheldCookies">>;
+type AddedCounters = Readonly<
+  Pick<ValidationCounters, "refusalsReported" | "refusalsDropped" | "withheldCookies">
+>;
 
 /** A client's totals since it was created. */
 export interface StatusCounters<Form extends Partial<Model> = Partial<Model>>

@@ -314,7 +314,9 @@ function mismatchOf(
 }
 
 function entriesOf(attributes: object = {}): Iterable<[string, string]> {
-  return attributes instanceof Map ? (attributes as Map<string, string>) : Object.entries(attributes);
+  return attributes instanceof Map
+    ? (attributes as Map<string, string>)
+    : Object.entries(attributes);
 }
 
 /** Builds a valid result for a session that the authority has just returned. */
