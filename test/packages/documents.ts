@@ -6,9 +6,9 @@ import { ROOT } from "../../fixtures/child.js";
 
 const PAGES = ["docs/install.md", "docs/quickstart.md", "examples/shop/README.md"];
 
-/** The shell lines that a page has under the comment `<!-- test: name -->`. */
+/** The shell or JavaScript lines that a page has under the comment `<!-- test: name -->`. */
 export function documentedLines(name: string): string {
-  const marked = new RegExp(`<!-- test: ${name} -->\n\n\`\`\`sh\n([^\`]+)`);
+  const marked = new RegExp(`<!-- test: ${name} -->\n\n\`\`\`(?:sh|js)\n([^\`]+)`);
   const lines = marked.exec(PAGES.map(read).join(""))?.[1];
   assert(lines !== undefined, `No page has a block marked "${name}"`);
   return lines.trim();

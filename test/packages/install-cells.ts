@@ -24,6 +24,7 @@ const SERVER = documentedLines("install the server");
 export const INSTALL_CELLS: readonly Cell[] = [
   { name: "install: files and links", isCore: true, run: filesAndLinks },
   { name: "install: the SDK alone", isCore: true, run: sdkAlone },
+  { name: "install: beside older frameworks", isCore: true, run: besideOlderFrameworks },
   { name: "install: the SDK's lowest peers", run: lowestOfSdk },
   { name: "install: the server's lowest ranges", run: lowestOfServer },
   { name: "install: the server beside another grpc-js", run: besideAnotherGrpc },
@@ -70,6 +71,17 @@ async function sdkAlone(sandbox: Sandbox): Promise<string> {
   assert(under.length <= SDK_PACKAGES_MAX, `${under.length} packages: ${under.join(", ")}`);
   await runIn(sandbox, project, program({ entries: [], address: await sandbox.authority() }));
   return `${under.length} packages under it, no framework`;
+}
+
+/** npm checks an optional peer's version even if the project does not use its adapter. */
+async function besideOlderFrameworks(sandbox: Sandbox): Promise<void> {
+  // Empty packages stand in for them, because CI's registry has only the locked versions.
+  const stubs = Object.entries({ express: "4.16.1", fastify: "4.0.0" }).map(
+    ([name, version]) =>
+      `mkdir ${name} && echo '${JSON.stringify({ name, version })}' > ${name}/package.json`,
+  );
+  const resolveOnly = "export npm_config_package_lock_only=true";
+  await sandbox.project(...stubs, resolveOnly, installing("./express ./fastify"), SDK);
 }
 
 async function lowestOfSdk(sandbox: Sandbox): Promise<string> {

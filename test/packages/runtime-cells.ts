@@ -8,6 +8,8 @@ import { type Sandbox, shell } from "./sandbox.js";
 const ESBUILD = "esbuild@0.28.2";
 const WEBPACK = "webpack@5.114.2 webpack-cli@6.0.1";
 const JEST = "jest@30.5.2 @babel/plugin-transform-modules-commonjs@7.27.1";
+const TS_JEST = "ts-jest@29.4.15 typescript@5.9.3 @types/jest@30.0.0";
+const TS_JEST_OPTIONS = { target: "es2022", module: "commonjs", strict: true, skipLibCheck: true };
 
 const DENO = "deno run --allow-net --allow-env --allow-read --allow-sys app.mjs";
 const BUN = "bun --no-install app.mjs";
@@ -50,7 +52,8 @@ export const RUNTIME_CELLS: readonly Cell[] = [
   inJest("Node 20", "import"),
   { ...inJest("Node 20", "require"), refusal: /Must use import to load ES Module/ },
   inJest("Node 24", "require"),
-  { name: "Jest on Node 20, require, with Babel", run: inJestWithBabel },
+  inJestWith("Babel"),
+  inJestWith("ts-jest"),
 ];
 
 function onNode(node: Node, loader: Loader): Cell {
@@ -134,19 +137,29 @@ function inJest(node: Node, loader: Loader): Cell {
   };
 }
 
-async function inJestWithBabel(sandbox: Sandbox): Promise<void> {
-  const address = await sandbox.authority();
-  const folder = await sandbox.folderWith({
-    "package.json": JEST_MANIFEST,
-    "app.test.js": program({ entries: SDK_ENTRIES, address, loader: "require", start: JEST_TEST }),
-  });
-  const jest = await sandbox.tool(JEST);
-  // Babel looks for its plugin from the project's folder.
-  await shell(`ln -s "${jest}/.." node_modules`, folder);
-  await runProgram(documentedLines("jest with Babel"), folder, [
-    await sandbox.runtime("Node 20"),
-    jest,
-  ]);
+function inJestWith(transformer: "Babel" | "ts-jest"): Cell {
+  const isTyped = transformer === "ts-jest";
+  return {
+    name: `Jest on Node 20, require, with ${transformer}`,
+    run: async (sandbox) => {
+      const folder = await sandbox.folderWith({
+        "package.json": "{}",
+        "tsconfig.json": JSON.stringify({ compilerOptions: TS_JEST_OPTIONS }),
+        "jest.config.js": documentedLines(`jest with ${transformer}`),
+        [isTyped ? "app.test.ts" : "app.test.js"]: program({
+          entries: SDK_ENTRIES,
+          address: await sandbox.authority(),
+          loader: isTyped ? "import" : "require",
+          start: JEST_TEST,
+        }),
+      });
+      const jest = await sandbox.tool(isTyped ? `${JEST} ${TS_JEST}` : JEST);
+      // Jest and Babel look for transformers and plugins from the project's folder.
+      await shell(`ln -s "${jest}/.." node_modules`, folder);
+      const bins = [await sandbox.runtime("Node 20"), jest];
+      await runProgram("jest --cacheDirectory cache", folder, bins);
+    },
+  };
 }
 
 async function folderWithApp(sandbox: Sandbox): Promise<string> {
