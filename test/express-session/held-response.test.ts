@@ -33,9 +33,13 @@ const STEPS: Record<string, Step> = {
   setHeader: (response) => response.setHeader("x-a", "1"),
   appendHeader: (response) => response.appendHeader("x-a", "2"),
   setHeaders: (response) => response.setHeaders(new Map([["x-b", "3"]])),
-  removeHeader: (response) => response.removeHeader("x-a"),
+  removeHeader: (response) => {
+    response.removeHeader("x-a");
+  },
   "announce a trailer": (response) => response.setHeader("trailer", "x-sum"),
-  addTrailers: (response) => response.addTrailers({ "x-sum": "4" }),
+  addTrailers: (response) => {
+    response.addTrailers({ "x-sum": "4" });
+  },
   "status 404": (response) => (response.statusCode = 404),
   "status 304": (response) => (response.statusCode = 304),
   "status 42": (response) => (response.statusCode = 42),
@@ -46,15 +50,21 @@ const STEPS: Record<string, Step> = {
   "writeHead with a list": (response) => response.writeHead(200, ["x-a", "7", "x-a", "8"]),
   "writeHead with a bad status": (response) => response.writeHead(1_000),
   "writeHead with a bad header": (response) => response.writeHead(200, { "x-d": "\n" }),
-  flushHeaders: (response) => response.flushHeaders(),
+  flushHeaders: (response) => {
+    response.flushHeaders();
+  },
   write: (response, done) => void response.write("a", done),
   "write hex": (response, done) => void response.write("62", "hex", done),
   "write nothing": (response) => void response.write(""),
   "write much": (response) => void response.write(Buffer.from(LARGE)),
   "write a number": (response) => response.write(1),
   "write null": (response) => response.write(null),
-  cork: (response) => response.cork(),
-  uncork: (response) => response.uncork(),
+  cork: (response) => {
+    response.cork();
+  },
+  uncork: (response) => {
+    response.uncork();
+  },
   end: (response, done) => response.end(done),
   "end with a chunk": (response, done) => response.end("z", done),
   "end with a number": (response) => response.writableEnded || response.end(1),
@@ -101,7 +111,7 @@ function codeOf(error: unknown): unknown {
 }
 
 /** Runs the steps in a handler, and returns what the handler and the client observe. */
-async function observe(server: Server, method: string, steps: string[], prepare?: Prepare) {
+async function observe(server: Server, [method, steps]: [string, string[]], prepare?: Prepare) {
   const received = receive(server, method);
   const [, response] = (await once(server, "request")) as [IncomingMessage, ServerResponse];
   const closed = new Promise((resolve) => response.on("close", resolve));
@@ -153,8 +163,8 @@ it("behaves like a real response for generated calls", async () => {
     fc.array(step, { maxLength: 10 }),
     fc.tuple(fc.nat(3), fc.nat(2)),
     async (method, steps, turns) => {
-      expect(await observe(server, method, steps, waiting(...turns))).toEqual(
-        await observe(server, method, steps),
+      expect(await observe(server, [method, steps], waiting(...turns))).toEqual(
+        await observe(server, [method, steps]),
       );
     },
   );
@@ -173,6 +183,7 @@ async function serve(order: (typeof ORDERS)[number], handler: RequestHandler, pr
   });
   if (order === "after") app.use(compression());
   app.use(handler);
+  // eslint-disable-next-line max-params -- Express recognises an error handler by its arity
   app.use(((error, _request, response, next) => {
     // A slow error handler gives the failed handler time to interfere.
     if (response.headersSent) next(error);
@@ -188,8 +199,18 @@ function chunks(size: number): Readable {
 const HANDLERS: [string, RequestHandler][] = [
   ["send", (_, response) => response.send(LARGE)],
   ["sendStatus 204", (_, response) => response.sendStatus(204)],
-  ["redirect", (_, response) => response.redirect("/next")],
-  ["sendFile", (_, response) => response.type("text").sendFile(THIS_FILE, { dotfiles: "allow" })],
+  [
+    "redirect",
+    (_, response) => {
+      response.redirect("/next");
+    },
+  ],
+  [
+    "sendFile",
+    (_, response) => {
+      response.type("text").sendFile(THIS_FILE, { dotfiles: "allow" });
+    },
+  ],
   ["a pipe of small chunks", (_, response) => chunks(100).pipe(response.type("text"))],
   ["a pipeline of large chunks", (_, response) => pipeline(chunks(1e5), response.type("text"))],
   ["a bad chunk", (_, response) => response.end(1)],
@@ -214,7 +235,13 @@ describe.each(ORDERS)("with compression: %s", (order) => {
   });
 
   it("sends flushed headers without a write", async () => {
-    const server = await serve(order, (_, res) => res.writeHead(201).flushHeaders(), waiting(1));
+    const server = await serve(
+      order,
+      (_, res) => {
+        res.writeHead(201).flushHeaders();
+      },
+      waiting(1),
+    );
 
     expect((await open(server)).statusCode).toBe(201);
   });
@@ -250,7 +277,12 @@ describe.each(ORDERS)("with compression: %s", (order) => {
 
 describe("a held response", () => {
   it.each<[string, (...given: Parameters<RequestHandler>) => unknown]>([
-    ["next(error)", (_request, _response, next) => next(new Error("late"))],
+    [
+      "next(error)",
+      (_request, _response, next) => {
+        next(new Error("late"));
+      },
+    ],
     ["a second send, which throws", (_request, response) => response.send("second")],
     ["destroy", (_request, response) => response.destroy()],
     ["the end of its socket", (request) => request.socket.end()],

@@ -169,7 +169,8 @@ describe("the time of a logout token", () => {
     ["sid and sub, for a login without sid", 0, true, {}, { sid: undefined }],
     ["sid and sub, for a login without sid", 1, false, {}, { sid: undefined }],
     ["sid and sub, for a login with another sid", 0, false, {}, { sid: "another" }],
-  ])("with %s covers a login %i s later: %s", async (_, laterS, isCovered, change, ofLogin) => {
+  ])("with %s covers a login %i s later: %s", async (...row) => {
+    const [, laterS, isCovered, change, ofLogin] = row;
     const claims = { ...idToken, ...ofLogin, iat: idToken.iat + laterS };
     const [logout, logoutToken, before] = [handler(), await sign(change), await logIn(claims)];
 

@@ -152,7 +152,7 @@ export class HeldOutput {
     if (socket === null || !(response instanceof ServerResponse)) return;
     this.#delayClose(response, "destroy", () => socket.writable);
     this.#delayClose(socket, "end", () => socket.readable);
-    this.#delayClose(socket, "destroy", ([error]) => !error && socket.readable);
+    this.#delayClose(socket, "destroy", ([error]) => error === undefined && socket.readable);
   }
 
   #delayClose(target: object, name: string, canWait: (given: unknown[]) => boolean): void {
@@ -191,6 +191,7 @@ export function refuseLate(output: "write" | "end", given: unknown[], onError: C
 
 function createStandIn(method: string | undefined): ServerResponse {
   const request = { method, httpVersionMajor: 1, httpVersionMinor: 1 };
+  // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- Node reads only these fields
   return new ServerResponse(request as IncomingMessage);
 }
 

@@ -81,7 +81,8 @@ export class HeldResponse {
     const response = this.#response;
     const callback = callbackOf(given);
     if (callback === undefined) return response;
-    if (given[0] && given[0] !== callback) refuseLate("end", given, () => undefined);
+    const hasChunk = Boolean(given[0]) && given[0] !== callback;
+    if (hasChunk) refuseLate("end", given, () => undefined);
     else if (response.writableFinished) this.#original.end.call(response, callback);
     else response.once("finish", callback);
     return response;
@@ -91,7 +92,8 @@ export class HeldResponse {
     const work = this.#hold.prepare();
     if (work === undefined) return;
     const held = (this.#held = new HeldOutput(this.#response, this.#original));
-    void this.#wait(work, held);
+    // Only `onError` itself can fail here.
+    this.#wait(work, held).catch(() => this.#response.destroy());
   }
 
   async #wait(first: Promise<void>, held: HeldOutput): Promise<void> {

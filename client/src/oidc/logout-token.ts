@@ -61,7 +61,9 @@ function findProblem(claims: JWTPayload, type: unknown = "JWT"): string | undefi
   if (!isPlainObject(events) || !isPlainObject(events[LOGOUT_EVENT])) {
     return "the events claim has no back-channel logout event";
   }
-  if (exp === undefined && Math.floor(systemClock.wallMs() / 1_000) - iat > AGE_WITHOUT_EXP_MAX_S) {
+  // eslint-disable-next-line no-restricted-syntax -- a JWT's times are wall-clock times
+  const ageS = Math.floor(systemClock.wallMs() / 1_000) - iat;
+  if (exp === undefined && ageS > AGE_WITHOUT_EXP_MAX_S) {
     return "the token has no exp claim and is more than five minutes old";
   }
   if ("nonce" in claims) return "a logout token must not have a nonce claim";
