@@ -280,9 +280,10 @@ describe("the logout handler", () => {
   });
 
   it("reports a refusal without a logger, and quotes nothing from the token", async () => {
+    const logout = backChannelLogout(sessions, { issuer: provider.issuer, clientId: CLIENT.id });
     const warning = once(process, "warning");
 
-    await handler({ logger: undefined }).fetch(post(await sign({ iss: "forged\n\u001b[2J" })));
+    await logout.fetch(post(await sign({ iss: "forged\n\u001b[2J" })));
 
     expect(String(await warning)).toBe(
       "Warning: Coatcheck: could not apply an OpenID Connect back-channel logout: " +
