@@ -6,7 +6,7 @@ import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js
  */
 // A call gets the default `any`, which selects both branches. A fake's parameter gets the constraint.
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- See the comment above
-export type SubjectLike<Fake = any> = Fake extends true ? string : number | bigint;
+export type SubjectLike<Fake = any> = string | (Fake extends true ? string : number | bigint);
 
 /** The same options, except that `subject` can also be an integer. */
 export type WithSubjectLike<Options, Fake> = {
