@@ -36,7 +36,7 @@ export interface FastifySessions extends FastifyPluginCallback {
 }
 
 /**
- * Creates the plugin for Fastify 5. Throws an `InvalidArgumentError` for an unknown or invalid
+ * Creates the plugin for Fastify 4 and 5. Throws an `InvalidArgumentError` for an unknown or invalid
  * option.
  */
 export function coatcheck(
