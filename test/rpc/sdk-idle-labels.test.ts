@@ -2,7 +2,13 @@
 
 import { systemClock } from "#server/base/clock.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
-import type { CreateOptions, SessionClient, SessionLookup } from "@coatcheck/client";
+import type {
+  CreateOptions,
+  Exchange,
+  SessionClient,
+  SessionLookup,
+  TokenLike,
+} from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { createAuthority } from "../../fixtures/authority.js";
@@ -40,6 +46,12 @@ async function start(intercept: Intercept = {}) {
     aheadMs += ms;
   }
   return { sessions, other, advance, address: authority.address };
+}
+
+function recoveryTokenOf(exchange: Exchange): TokenLike {
+  return exchange.kind === "exchanged"
+    ? (exchange.recoveryToken ?? "")
+    : expect.fail(exchange.outcome);
 }
 
 function states({ sessions }: SessionLookup): string[] {
@@ -108,9 +120,7 @@ describe("the idle timeout", () => {
     const imported = await sessions.exchange(OLD_ID);
     advance(MINUTE_MS);
 
-    const recovered = await sessions.recover(
-      (imported.kind === "exchanged" && imported.recoveryToken) || "",
-    );
+    const recovered = await sessions.recover(recoveryTokenOf(imported));
 
     expect(plain.kind).toBe("rotated");
     expect(plain).not.toHaveProperty("session.maxIdleTimeoutMs");
@@ -213,7 +223,7 @@ describe("lookup", () => {
     const before = await sessions.lookup(OLD_ID, shop);
     const exchange = await sessions.exchange(OLD_ID);
     advance(HOUR_MS);
-    await sessions.recover((exchange.kind === "exchanged" && exchange.recoveryToken) || "");
+    await sessions.recover(recoveryTokenOf(exchange));
 
     for (const found of [before, await sessions.lookup(OLD_ID, shop)]) {
       expect([states(found), found.wasImported]).toEqual([["ada active"], true]);

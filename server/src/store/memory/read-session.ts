@@ -15,12 +15,12 @@ export function readSession(
     latest,
   }: ReadOptions & { readonly precondition: Precondition | undefined },
 ): SessionRecord | undefined {
-  const named = partition.records.get(sessionId);
-  if (named === undefined || isForeign(named, precondition)) return undefined;
-  const record = latest === true ? findLatestRecovered(partition, named) : named;
+  const record = partition.records.get(sessionId);
+  if (record === undefined || isForeign(record, precondition)) return undefined;
+  const read = latest === true ? findLatestRecovered(partition, record) : record;
   return {
-    ...partition.show(record, partition.now()),
-    ...(history === true && { history: record.history }),
-    ...(privateFacts === true && { privateFacts: record.privateFacts }),
+    ...partition.show(read, partition.now()),
+    ...(history === true && { history: read.history }),
+    ...(privateFacts === true && { privateFacts: read.privateFacts }),
   };
 }
