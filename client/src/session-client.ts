@@ -207,8 +207,8 @@ export interface SessionClient extends AsyncDisposable {
   /**
    * Applies a logout at an OpenID Connect provider. It revokes the sessions whose `provider` has the
    * same issuer, client id and `sessionId` (or `subject`, if either has no `sessionId`), and was
-   * not issued after the logout. Matching logins that are still in progress fail. The call is
-   * idempotent. Requires the `revoker` role.
+   * not issued after the logout, with two seconds of tolerance if the `sessionId` matches. Matching
+   * logins that are still in progress fail. The call is idempotent. Requires the `revoker` role.
    */
   revokeProviderSessions(
     logout: ProviderLogin,

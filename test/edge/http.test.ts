@@ -181,7 +181,7 @@ describe("forward-auth", () => {
 
     const { headers } = await ask("orders", token);
 
-    const [csrf = "", next] = headers.getSetCookie().map((cookie) => cookie.split(/[=;]/)[1]);
+    const [next, csrf = ""] = headers.getSetCookie().map((cookie) => cookie.split(/[=;]/)[1]);
     const post = { "x-forwarded-method": "POST" };
     expect(next).not.toBe(token);
     expect(headers.get("x-session-assertion")).toMatch(/^ey/);

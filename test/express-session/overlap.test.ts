@@ -4,7 +4,7 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request, RequestHandler } from "express";
 import { describe, expect, it } from "vitest";
 
-import { changing, openShop, pause, renew } from "./shop.js";
+import { changing, openBoth, openShop, pause, renew } from "./shop.js";
 
 /** Starts a request that runs `change` only when the test releases it. */
 async function openSlow(options: SessionOptions, change: (request: Request) => unknown) {
@@ -71,6 +71,26 @@ describe("a token that has been replaced", () => {
     expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
     expect((await sessions.list("7")).sessions).toHaveLength(1);
   });
+});
+
+it("does not set the token of a move that another request has replaced since", async () => {
+  const slow = pause();
+  const { visitor, current } = await openBoth({}, (app) => {
+    app.get("/slow", slow.handler, (_request, response) => response.end());
+    app.get(
+      "/rotate",
+      changing((request) => request.coatcheck.rotate({ trigger: "credential-change" })),
+    );
+  });
+  await visitor.logIn(7);
+  visitor.instances = [current];
+  const pending = visitor.send("/slow");
+  await slow.reached;
+
+  await visitor.send("/rotate");
+  slow.release();
+
+  expect((await pending).headers.getSetCookie()).toEqual([]);
 });
 
 describe("a login in a session that a concurrent login has replaced", () => {

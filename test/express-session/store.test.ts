@@ -122,6 +122,15 @@ it("cannot be sure of a session without an index entry, unless it has seen it", 
   expect(await sessions.validate(token)).toMatchObject({ outcome: "revoked" });
 });
 
+it("ends a session that another service created, whose req.sessionID is its own id", async () => {
+  const { sessions } = await openShop();
+  const { token, session: created } = await sessions.create({ subject: "7" });
+
+  await new SessionStore(sessions).destroy(created.sessionId);
+
+  expect(await sessions.validate(token)).toMatchObject({ outcome: "revoked" });
+});
+
 it("reports an outage instead of a missing session", async () => {
   const { sessions, visitor } = await openShop();
   const { id } = await visitor.logIn(7);

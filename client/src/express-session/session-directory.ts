@@ -2,6 +2,7 @@ import { BoundedMap } from "../base/bounded-map.js";
 import { systemClock } from "../base/clock.js";
 import { SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
+import { isSessionId } from "../base/token.js";
 import type { TenantSessions } from "../session-client.js";
 import { CookieLifetime } from "./cookie-lifetime.js";
 import { callStore, readRecord, revokeMoved } from "./old-records.js";
@@ -107,11 +108,13 @@ export class SessionDirectory {
   async #find(sessions: TenantSessions, id: string, also?: "expired"): Promise<Found> {
     const { clientId = this.options?.clientId ?? "", allIndexed = false } = this.own;
     const found = await sessions.lookup(id, { clientId });
-    const seenId = this.recent.get(id);
+    // A session that another adapter created has its own id as `req.sessionID`.
+    const seenId = this.recent.get(id) ?? (isSessionId(id) ? id : undefined);
     const isListed = found.sessions.some(({ sessionId }) => sessionId === seenId);
     const seen = seenId && !isListed ? await getIfExists(sessions, seenId) : [];
-    const all = [...found.sessions, ...seen].sort((a, b) => a.createdAtMs - b.createdAtMs);
-    const latest = all.at(-1);
+    const all = [...found.sessions, ...seen.filter((session) => session.clientId === clientId)];
+    all.sort((one, other) => one.createdAtMs - other.createdAtMs);
+    const latest = all.find(({ state }) => state === "active") ?? all.at(-1);
     const isFinal = latest === undefined ? found.wasImported : !mayHaveSuccessor(latest);
     return {
       live: all.filter(({ state }) => state === "active" || state === also),

@@ -4,7 +4,6 @@ import type { Request } from "express";
 
 import { errorClassOf } from "../base/errors.js";
 import type { Session } from "../base/session.js";
-import type { Validation } from "../validating/validation.js";
 import { reachBySite } from "../web/cookie-reach.js";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 import type { VisitState } from "../web/visit-state.js";
@@ -44,8 +43,6 @@ export class SessionTracker implements Operations {
   #uninitialized: Draft | undefined;
   #loadedMaxAge: number | null = null;
   #lastOperation: Promise<void> | undefined;
-  /** The authority's result for the token, if the cookie is to be renewed after a cache miss. */
-  #checked: Validation | undefined;
   /** Set once an operation has failed. The session is then no longer saved automatically. */
   #failure: { readonly error: unknown; isReported: boolean } | undefined;
 
@@ -113,10 +110,10 @@ export class SessionTracker implements Operations {
     const { session } = this.#request;
     if (!(session instanceof SessionObject)) return null;
     if (!this.#wantsRenewal()) return session.touch().cookie.expires;
-    const { cookies, sessions, token } = this.#state;
-    cookies?.noteRenewal(this.#checked);
+    const { cookies } = this.#state;
+    cookies?.noteRenewal();
     // A concurrent request may have changed the lifetime, which this one must not revert.
-    const latest = sessions.peek(token, { touch: false }) ?? this.#checked;
+    const latest = cookies?.latest(this.#state);
     const settings = latest?.kind === "valid" && decodeSettings(latest.session.attributes);
     if (settings && session.cookie.originalMaxAge === this.#loadedMaxAge) {
       session.cookie.maxAge = settings.maxAge;
@@ -131,15 +128,9 @@ export class SessionTracker implements Operations {
     return this.#options.rolling === true || (this.#stored.hasChanged && hasExpiry);
   }
 
-  /** Asks the authority about a token to renew, because a rotation removes it from the cache. */
   #checkToken(): Promise<void> | undefined {
-    const { sessions, token, cookies, hasResponded } = this.#state;
-    if (hasResponded || cookies?.isChanging !== false || !this.#wantsRenewal()) return undefined;
-    this.#checked = sessions.peek(token, { touch: false });
-    if (this.#checked !== undefined) return undefined;
-    return sessions.validate(token, { touch: false }).then((checked) => {
-      this.#checked = checked;
-    });
+    const state = this.#state;
+    return state.hasResponded ? undefined : state.cookies?.check(state, this.#wantsRenewal());
   }
 
   async #end(reason: "user-logout" | "replaced"): Promise<void> {

@@ -13,6 +13,7 @@ interface Current {
   readonly sessions: TenantSessions;
   readonly token: string | undefined;
   readonly session: Session | undefined;
+  readonly validation: Validation;
 }
 
 /** Records what a request does to its session, and builds the response's cookies from that. */
@@ -28,7 +29,7 @@ export class ResponseCookies<Native> {
   #issued: Issued | undefined;
   /** Reports the end of an issued token that other requests can end. */
   #follow: Follow | undefined;
-  /** The authority's result for a token to renew, in case the cache has none. */
+  /** The result of `check`, in case the cache has none. */
   #checked: Validation | undefined;
   #updated: Session | undefined;
   #wasExchanged = false;
@@ -61,9 +62,22 @@ export class ResponseCookies<Native> {
   }
 
   /** Asks to set the request's token again, unless the request has replaced or ended it. */
-  noteRenewal(checked: Validation | undefined): void {
+  noteRenewal(): void {
     if (this.#intent === "none") this.#intent = "renew";
-    this.#checked = checked;
+  }
+
+  /**
+   * Validates a token that is about to be set, if another request can have replaced it and the cache
+   * cannot tell. An adapter that can delay its response should wait for the returned promise.
+   */
+  check({ sessions, token }: Current, isRenewing: boolean): Promise<void> | undefined {
+    const isShared = this.#follow !== undefined || (isRenewing && !this.isChanging);
+    if (!isShared) return undefined;
+    this.#checked = sessions.peek(token, { touch: false });
+    if (this.#checked !== undefined) return undefined;
+    return sessions.validate(token, { touch: false }).then((checked) => {
+      this.#checked = checked;
+    });
   }
 
   /** Records an update, so that the next request sees it at any instance of the application. */
@@ -82,7 +96,7 @@ export class ResponseCookies<Native> {
     const { validation, atMs } = this.#presented ?? {};
     const decision = decideCookie({
       intent,
-      latest: intent === "issue" || intent === "renew" ? this.#latest(current) : undefined,
+      latest: intent === "issue" || intent === "renew" ? this.latest(current) : undefined,
       isAnonymous: session?.subject === "",
       hasHiddenSession: this.hasHiddenSession,
       presented: validation,
@@ -103,7 +117,10 @@ export class ResponseCookies<Native> {
     this.#issued = this.#follow = this.#checked = this.#updated = undefined;
   }
 
-  #latest({ sessions, token }: Current): Validation | undefined {
+  /** Returns the latest result for the request's token. */
+  latest({ sessions, token, validation }: Current): Validation | undefined {
+    if (validation.kind === "invalid" && validation.outcome !== "binding-mismatch")
+      return validation;
     const ended = this.#follow?.signal.reason as Validation | undefined;
     if (ended?.kind === "invalid") return ended;
     return sessions.peek(token, { touch: false }) ?? this.#checked;
