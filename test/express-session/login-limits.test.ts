@@ -16,6 +16,10 @@ async function openWith(options: SessionOptions) {
     );
     app.get("/renew", changing(renew));
     app.get(
+      "/unset",
+      changing((request) => Reflect.set(request, "session", null)),
+    );
+    app.get(
       "/end",
       changing((request) => call(request, "destroy")),
     );
@@ -81,6 +85,22 @@ it.each(["/for/9600", "/renew"])("keeps the login's deadline and policy after %s
   expect((await visitor.open()).user).toBeUndefined();
 });
 
+it("keeps each limit that a repeated call of login does not return", async () => {
+  const first = { notAfterMs: Date.now() + HOUR_MS / 4, policy: "strong", aal: 2 };
+  const { visitor, stored } = await openWith({
+    login: (_values, { path }) => ({ idleTimeoutMs: 60_000, ...(path === "/login" && first) }),
+  });
+  await visitor.logIn(7);
+  const { authenticatedAtMs } = await stored();
+
+  for (let count = 0; count < 4; count++) await visitor.open("/renew");
+
+  const { absoluteExpiresAtMs, ...session } = await stored();
+  expect(session).toMatchObject({ policy: "strong", aal: 2, authenticatedAtMs });
+  // The authority subtracts one second from a deadline, but must not do so for each session.
+  expect(Math.round((first.notAfterMs - absoluteExpiresAtMs) / 1_000)).toBeLessThan(3);
+});
+
 it("gives a new login a new deadline", async () => {
   const { clock, visitor, stored } = await openWith(atLogin({ absoluteTimeoutMs: HOUR_MS }));
   await visitor.logIn(7);
@@ -111,6 +131,7 @@ it("ends a session that names a user but was created before the subject option",
 describe("a request from another device than the policy allows", () => {
   const options = {
     policy: "bound",
+    unset: "destroy" as const,
     saveUninitialized: true,
     binding: (request: Request) => ({ deviceId: request.get("x-device") ?? "home" }),
   };
@@ -125,7 +146,7 @@ describe("a request from another device than the policy allows", () => {
     expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
   });
 
-  it.each(["/end", "/logout", "/login?username=8&password=right"])(
+  it.each(["/end", "/unset", "/logout", "/login?username=8&password=right"])(
     "revokes the session by %s",
     async (path) => {
       const { visitor, stored } = await openWith(options);

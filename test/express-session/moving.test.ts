@@ -2,7 +2,7 @@ import expressSession from "express-session";
 import { describe, expect, it, vi } from "vitest";
 
 import { connect } from "../web/site.js";
-import { call, changing, collectWarnings, openBoth } from "./shop.js";
+import { call, changing, collectWarnings, openBoth, renew } from "./shop.js";
 
 const DAY_MS = 86_400_000;
 
@@ -126,7 +126,9 @@ it("warns about a session that is too large to move, and lets its user log in ag
 
 describe("a late request with only the old cookie", () => {
   async function openLate() {
-    const both = await openBoth({ saveUninitialized: true });
+    const both = await openBoth({ saveUninitialized: true }, (app) => {
+      app.get("/renew", changing(renew));
+    });
     await both.visitor.logIn(7);
     const late = both.visitor.copy();
     await both.at(both.current);
@@ -167,6 +169,15 @@ describe("a late request with only the old cookie", () => {
       expect(await stored()).toMatchObject({ ended: { reason: "token-reuse" } });
     },
   );
+
+  it("ends nothing through a regenerate without a login", async () => {
+    const { visitor, late } = await openLate();
+
+    const response = await late.send("/renew", { headers: { "sec-fetch-site": "cross-site" } });
+
+    expect(response.headers.getSetCookie()).toEqual([]);
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
+  });
 
   it("can log in, which ends the earlier session", async () => {
     const { late, stored } = await openLate();

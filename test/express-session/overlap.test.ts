@@ -4,7 +4,7 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request, RequestHandler } from "express";
 import { describe, expect, it } from "vitest";
 
-import { changing, openBoth, openShop, pause, renew } from "./shop.js";
+import { call, changing, openBoth, openShop, pause, renew } from "./shop.js";
 
 /** Starts a request that runs `change` only when the test releases it. */
 async function openSlow(options: SessionOptions, change: (request: Request) => unknown) {
@@ -141,6 +141,15 @@ describe("a login in a session that a concurrent login has replaced", () => {
 
     expect(response).toEqual([401, []]);
   });
+});
+
+it("lets a logout end the session that a concurrent regenerate has created", async () => {
+  const { visitor, sessions, overlap } = await openSlow({}, (request) => call(request, "destroy"));
+  await visitor.logIn(7);
+
+  await overlap(() => visitor.logIn(7));
+
+  expect((await sessions.list("7")).sessions).toEqual([]);
 });
 
 it("does not copy a revoked session that has no subject", async () => {

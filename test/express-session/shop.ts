@@ -20,7 +20,7 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
     // With a short bound, a busy machine would make responses too old to be used.
     maxStalenessMs: 30_000,
     limits: { eventLoopDelayMaxMs: 0 },
-    policies: { bound: { binding: { deviceId: "enforce" } } },
+    policies: { bound: { binding: { deviceId: "enforce" } }, strong: { minAal: 2 } },
   });
   onTestFinished(() => authority.close());
   /** Starts a further instance, such as one of a later deployment. */

@@ -4,7 +4,7 @@ import { session, SessionStore } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 import { expect, it, vi } from "vitest";
 
-import { collectWarnings, openBoth, openShop } from "./shop.js";
+import { changing, collectWarnings, openBoth, openShop } from "./shop.js";
 
 it("ends a session by req.sessionID, from any process, and again without an error", async () => {
   const { sessions, visitor, stored } = await openShop();
@@ -97,9 +97,9 @@ it("neither revives a session nor logs a user in through set", async () => {
 
   await expect(store.set(id, { passport: { user: 7 } })).rejects.toThrow("Cannot log a user in");
   await store.destroy(id);
-  await expect(store.set(id, { cart: "hat" })).rejects.toThrow("has ended");
+  await expect(store.set(id, { cart: "hat" })).rejects.toThrow("is not live");
 
-  expect(warnings).toEqual([expect.stringContaining("a call to the session store failed")]);
+  expect(warnings).toEqual([expect.stringContaining("store failed: Cannot log a user in")]);
 });
 
 it("cannot be sure of a session without an index entry, unless it has seen it", async () => {
@@ -129,6 +129,45 @@ it("ends a session that another service created, whose req.sessionID is its own 
   await new SessionStore(sessions).destroy(created.sessionId);
 
   expect(await sessions.validate(token)).toMatchObject({ outcome: "revoked" });
+});
+
+it("ends a session that a handler started through req.coatcheck", async () => {
+  const { sessions, visitor, stored } = await openShop({}, (app) => {
+    app.get(
+      "/direct",
+      changing((request) => request.coatcheck.login({ subject: "ada" })),
+    );
+  });
+  await visitor.open("/set?cart=coat");
+  const { id } = await visitor.open("/direct");
+
+  await new SessionStore(sessions, { allIndexed: true }).destroy(id);
+
+  expect(await stored()).toMatchObject({ subject: "ada", state: "revoked" });
+});
+
+it("does not return a session that was created before the subject option", async () => {
+  const { sessions, visitor, start } = await openShop();
+  const { id } = await visitor.open("/set?userId=ada");
+  const store = new SessionStore(sessions);
+
+  await start({ store, subject: (values) => values["userId"] });
+
+  expect(await store.get(id)).toBeNull();
+});
+
+it.each([false, true])("changes an old record, but not its user (moved: %s)", async (isMoved) => {
+  const { store, visitor, old, current, at } = await openBoth();
+  const { id } = await visitor.open("/set?cart=coat");
+  if (isMoved) await at(current);
+  const values = await store.get(id);
+  collectWarnings();
+
+  await expect(store.set(id, { ...values, passport: { user: 7 } })).rejects.toThrow("Cannot log");
+  await store.set(id, { ...values, cart: "hat" });
+
+  for (const each of [old, current])
+    expect(await at(each)).toEqual({ id, cart: "hat", errors: [] });
 });
 
 it("reports an outage instead of a missing session", async () => {

@@ -1,15 +1,68 @@
 import type { Session } from "../base/session.js";
-import type { LoginDetails } from "./options.js";
-import { decodeSettings, IDLE_MAX_MS } from "./session-data.js";
+import type { LoginDetails, SessionOptions } from "./options.js";
+import { decodeSettings, IDLE_MAX_MS, POLICY } from "./session-data.js";
 
 /* The limits that a login has set, and how the sessions that continue that login keep them. */
 
-/** True if a login's details limit its session. */
-export function hasLimits({ policy, ...details }: LoginDetails): boolean {
-  const { idleTimeoutMs, maxIdleTimeoutMs, absoluteTimeoutMs, notAfterMs } = details;
-  return (
-    (policy ?? idleTimeoutMs ?? maxIdleTimeoutMs ?? absoluteTimeoutMs ?? notAfterMs) !== undefined
-  );
+/** The record of a login's limits in the session's settings. */
+export interface LoginLimits {
+  readonly hasOwnPolicy: boolean;
+  readonly notAfterMs: number | undefined;
+}
+
+/** Returns the limits in the details of a new login. */
+export function limitsIn(
+  details: LoginDetails,
+  options: SessionOptions,
+  nowMs: number,
+): LoginLimits {
+  const { policy: usual = POLICY } = options;
+  const { policy = usual, notAfterMs = Infinity, absoluteTimeoutMs = Infinity } = details;
+  const deadlineMs = Math.min(notAfterMs, nowMs + absoluteTimeoutMs);
+  return {
+    hasOwnPolicy: policy !== usual,
+    notAfterMs: deadlineMs === Infinity ? undefined : deadlineMs,
+  };
+}
+
+/** Returns the limits that a session's login has set, or may have set if there is no record. */
+export function limitsOf(
+  session: Session,
+  { login, policy = POLICY }: SessionOptions,
+): LoginLimits {
+  const settings = decodeSettings(session.attributes);
+  const { hasOwnPolicy, notAfterMs, oldId } = settings ?? {};
+  if (hasOwnPolicy !== undefined) return { hasOwnPolicy, notAfterMs };
+  const mayHaveLimits = settings === undefined || (login !== undefined && oldId === undefined);
+  return {
+    hasOwnPolicy: mayHaveLimits && session.policy !== policy,
+    notAfterMs: mayHaveLimits ? session.absoluteExpiresAtMs : undefined,
+  };
+}
+
+/** Completes the details of a login with each limit of the same user's previous session. */
+export function inherit(
+  details: LoginDetails,
+  previous: Session,
+  options: SessionOptions,
+): LoginDetails {
+  const { hasOwnPolicy, notAfterMs } = limitsOf(previous, options);
+  const { provider } = previous;
+  const maxIdleTimeoutMs = maxIdleMsOf(previous);
+  const hasDeadline = (details.notAfterMs ?? details.absoluteTimeoutMs) !== undefined;
+  return {
+    ...(provider && { provider }),
+    ...(hasOwnPolicy && details.policy === undefined && policyOf(previous)),
+    ...(notAfterMs !== undefined && !hasDeadline && { notAfterMs }),
+    ...(details.idleTimeoutMs === undefined && { maxIdleTimeoutMs }),
+    ...details,
+  };
+}
+
+/** Returns a session's policy, with the authentication that satisfied it. */
+export function policyOf(session: Session): LoginDetails {
+  const { policy, aal, amr, authenticatedAtMs = session.createdAtMs } = session;
+  return { policy, aal, amr, authenticatedAtMs };
 }
 
 /** Returns a session's idle timeout. */
@@ -22,10 +75,4 @@ export function maxIdleMsOf(session: Session): number {
   const { maxIdleMs, idleMs } = decodeSettings(session.attributes) ?? {};
   // Without a record, a timeout that did not come from `maxAge` came from the login or the policy.
   return maxIdleMs ?? (idleMsOf(session) === idleMs ? IDLE_MAX_MS : idleMsOf(session));
-}
-
-/** Returns the details that give a new session the deadline and policy of `session`. */
-export function limitsOf(session: Session): LoginDetails {
-  const { policy, absoluteExpiresAtMs: notAfterMs } = session;
-  return { policy, notAfterMs, maxIdleTimeoutMs: maxIdleMsOf(session) };
 }

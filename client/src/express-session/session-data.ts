@@ -23,8 +23,10 @@ interface Settings {
   readonly oldExpiresAtMs?: number | undefined;
   /** The longest idle timeout that `maxAge` may give the session, in ms. */
   readonly maxIdleMs?: number | undefined;
-  /** Whether the `login` option set a policy or a timeout. Older sessions do not record it. */
-  readonly isLimited?: boolean | undefined;
+  /** Whether the login chose the policy. Sessions of older versions record neither this nor the next. */
+  readonly hasOwnPolicy?: boolean | undefined;
+  /** The deadline that the login set. */
+  readonly notAfterMs?: number | undefined;
   /** The id of the first session in the series that this login has replaced. */
   readonly lineage?: string | undefined;
 }
@@ -124,15 +126,19 @@ export function valuesOf({ attributes, subject }: Session, options: SubjectOptio
 /** Returns the adapter's record, or undefined for a session that it did not create. */
 export function decodeSettings(attributes?: ReadonlyMap<string, string>): Settings | undefined {
   const stored = Object(decode(attributes?.get("cookie") ?? "null")) as SessionValues;
-  const { maxAge, idleMs, oldId, oldExpiresAtMs, maxIdleMs, isLimited, lineage } = stored;
+  const { maxAge, idleMs, oldId, hasOwnPolicy, lineage } = stored;
   if (typeof idleMs !== "number") return undefined;
+  function numberAt(key: string): number | undefined {
+    return typeof stored[key] === "number" ? stored[key] : undefined;
+  }
   return {
     maxAge: typeof maxAge === "number" ? maxAge : null,
     idleMs,
     oldId: typeof oldId === "string" ? oldId : undefined,
-    oldExpiresAtMs: typeof oldExpiresAtMs === "number" ? oldExpiresAtMs : undefined,
-    maxIdleMs: typeof maxIdleMs === "number" ? maxIdleMs : undefined,
-    isLimited: typeof isLimited === "boolean" ? isLimited : undefined,
+    oldExpiresAtMs: numberAt("oldExpiresAtMs"),
+    maxIdleMs: numberAt("maxIdleMs"),
+    hasOwnPolicy: typeof hasOwnPolicy === "boolean" ? hasOwnPolicy : undefined,
+    notAfterMs: numberAt("notAfterMs"),
     lineage: typeof lineage === "string" ? lineage : undefined,
   };
 }
@@ -180,6 +186,15 @@ export function subjectIfKnown(
   } catch {
     return undefined;
   }
+}
+
+/**
+ * True if a session's data names a user that is not its subject, as after a change of the `subject`
+ * option. A revocation of that user would have missed it, so it counts as ended.
+ */
+export function isMisfiled({ attributes, subject }: Session, options: SubjectOption): boolean {
+  const named = subjectIfKnown(attributes, options) ?? "";
+  return named !== "" && named !== subject;
 }
 
 function decode(text: string): unknown {

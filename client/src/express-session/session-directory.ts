@@ -12,18 +12,23 @@ import {
   decodeSettings,
   difference,
   encodeValues,
+  isMisfiled,
   type SessionValues,
   subjectIfKnown,
   valuesOf,
 } from "./session-data.js";
 
 const RECENT_MAX = 10_000;
+const ATTEMPTS_MAX = 3;
 
 /** The entry of an id whose session this process has ended, or has not saved yet. */
 export const NO_SESSION = "";
 
 const UNSURE =
   "the authority has no index entry for this id, so an older version may have created the session. Set allIndexed once no such session can be live";
+
+/** A failure whose message is fixed, and so may be logged. */
+export class StoreError extends Error {}
 
 /** The sessions that have or had one id. */
 interface Found {
@@ -51,7 +56,7 @@ export class SessionDirectory {
 
   async get(sessions: TenantSessions, id: string): Promise<SessionValues | null> {
     const { live, isKnown, isComplete } = await this.#find(sessions, id);
-    const session = live.at(-1);
+    const session = live.findLast((each) => !isMisfiled(each, this.options ?? {}));
     if (session === undefined) {
       const record = isKnown ? undefined : await this.#readOld(id);
       if (record === undefined && !isComplete) this.reporter.warn("get found no session", UNSURE);
@@ -66,27 +71,29 @@ export class SessionDirectory {
   }
 
   async set(sessions: TenantSessions, id: string, values: SessionValues): Promise<void> {
+    const options = this.options ?? {};
     const after = encodeValues(values);
     const { live, isKnown } = await this.#find(sessions, id);
+    const session = live.at(-1);
+    const record = isKnown && session === undefined ? undefined : await this.#readOld(id);
+    const current = session ? valuesOf(session, options) : record;
+    if (current === undefined) throw new StoreError("Cannot set a session that is not live");
+    const before = this.#read.get(values) ?? encodeValues(current);
+    const subject = subjectIfKnown(after, options);
     const { oldStore } = this.own;
-    if (!isKnown && oldStore?.set !== undefined && (await this.#readOld(id)) !== undefined) {
-      await callStore((done) => oldStore.set?.(id, values as never, done));
+    if (subject !== subjectIfKnown(before, options)) {
+      // Another user needs another token, which only a response can deliver.
+      if (subject !== "") throw new StoreError("Cannot log a user in through the store");
+      await this.destroy(sessions, id);
       return;
     }
-    if (live.length === 0) throw new Error("Cannot set a session that does not exist or has ended");
-    const options = this.options ?? {};
-    for (const session of live) {
-      const before = this.#read.get(values) ?? encodeValues(valuesOf(session, options));
-      const subject = subjectIfKnown(after, options);
-      if (subject !== subjectIfKnown(before, options)) {
-        // Another user needs another token, which only a response can deliver.
-        if (subject !== "") throw new Error("Cannot log a user in through the store");
-        await this.destroy(sessions, id);
-        return;
-      }
-      const changes = difference(before, after);
-      await sessions.update(session.sessionId, { ...changes, invalidateCaches: true });
-    }
+    const changes = { ...difference(before, after), invalidateCaches: true };
+    for (const { sessionId } of live) await sessions.update(sessionId, changes);
+    if (record === undefined) return;
+    // Instances that still run express-session must see the removal of a credential too.
+    if (oldStore?.set === undefined) throw new StoreError("Cannot set: oldStore has no set method");
+    const written = { ...values, ...(session && { cookie: record["cookie"] as unknown }) };
+    await callStore((done) => oldStore.set?.(id, written as never, done));
   }
 
   async destroy(sessions: TenantSessions, id: string): Promise<void> {
@@ -96,12 +103,17 @@ export class SessionDirectory {
       await callStore((done) => oldStore?.destroy(id, done));
       await revokeMoved(sessions, id);
     }
-    const { live, isComplete } = await this.#find(sessions, id, "expired");
-    for (const { sessionId } of live) {
-      await sessions.revoke({ sessionId }, { reason: "admin", initiatingEntity: "system" });
+    for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
+      const { live, isComplete } = await this.#find(sessions, id, "expired");
+      const why = { reason: "admin", initiatingEntity: "system" } as const;
+      const results = await Promise.all(live.map(async (each) => await sessions.revoke(each, why)));
+      // A concurrent login may have passed the id on to a new session.
+      if (results.some(({ alreadyRevoked }) => alreadyRevoked)) continue;
+      if (!isComplete && !hasRecord) break;
+      if (live.length === 0) this.recent.set(id, NO_SESSION);
+      return;
     }
-    if (!isComplete && !hasRecord) throw new Error(`Cannot be sure of the logout: ${UNSURE}`);
-    if (live.length === 0) this.recent.set(id, NO_SESSION);
+    throw new StoreError(`Cannot be sure of the logout: ${UNSURE}`);
   }
 
   /** With `also`, expired sessions count as live, because a policy may allow their recovery. */

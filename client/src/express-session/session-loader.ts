@@ -15,7 +15,7 @@ import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
 import { OldSessions, revoke } from "./old-store.js";
 import { gateCookie, oldCookieName, type SessionOptions } from "./options.js";
-import { subjectIfKnown } from "./session-data.js";
+import { isMisfiled } from "./session-data.js";
 import type { SessionDirectory } from "./session-directory.js";
 
 /** How long requests with a replaced token count as concurrent with the replacement. */
@@ -102,15 +102,10 @@ export class SessionLoader {
     return { visit, actions, state, options, directory: this.#directory, old: this.#old };
   }
 
-  /**
-   * Ends a session whose data names a user that is not its subject, as after a change of the
-   * `subject` option. A revocation of that user would have missed it.
-   */
   async #endIfMisfiled(state: VisitState<Request>): Promise<void> {
     const { session } = state;
     if (session === undefined || this.#checked.has(session)) return;
-    const named = subjectIfKnown(session.attributes, this.#options) ?? "";
-    if (named === "" || named === session.subject) {
+    if (!isMisfiled(session, this.#options)) {
       this.#checked.add(session);
       return;
     }

@@ -1,6 +1,6 @@
 import { EventEmitter } from "node:events";
 
-import { errorClassOf } from "../base/errors.js";
+import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
 import { flag, name, withMethods } from "../options/kinds.js";
 import { readArgument, readOptions } from "../options/read-options.js";
@@ -8,7 +8,7 @@ import type { TenantSessions } from "../session-client.js";
 import { anyStore, type SessionOptions, type SessionStoreOptions } from "./options.js";
 import { Reporter } from "./reporter.js";
 import type { SessionValues } from "./session-data.js";
-import { SessionDirectory } from "./session-directory.js";
+import { SessionDirectory, StoreError } from "./session-directory.js";
 
 /** The callback of a store's method. */
 export type StoreCallback<Result = void> = (error: unknown, result?: Result) => void;
@@ -71,12 +71,18 @@ export class SessionStore extends EventEmitter {
       (error: unknown) => {
         if (done !== undefined) process.nextTick(done, error);
         // The caller may not await the promise either.
-        else directory.reporter.warn("a call to the session store failed", errorClassOf(error));
+        else directory.reporter.warn("a call to the session store failed", causeOf(error));
         return onError;
       },
     );
     return done === undefined ? running : handled;
   }
+}
+
+/** The message of an old store's error could contain a session id. */
+function causeOf(error: unknown): string {
+  if (error instanceof SessionAuthorityError) return error.reason;
+  return error instanceof StoreError ? error.message : errorClassOf(error);
 }
 
 /** Returns the state behind a store. */

@@ -149,8 +149,7 @@ export class SessionTracker implements Operations {
     if (failure !== undefined || this.#id === undefined) return undefined;
     const { session } = this.#request;
     if (!(session instanceof SessionObject)) {
-      const destroys = this.#options.unset === "destroy" && this.#stored.exists;
-      return destroys ? this.#end("user-logout") : undefined;
+      return this.#options.unset === "destroy" ? this.#end("user-logout") : undefined;
     }
     const draft = toDraft(session, session.id);
     if (this.#stored.has(draft) || isSameDraft(draft, this.#uninitialized)) return undefined;
@@ -241,7 +240,7 @@ export class SessionTracker implements Operations {
     const { domain, secure, sameSite, partitioned } = options.cookie ?? {};
     const attributes = { path: "/", httpOnly: true, domain, secure, sameSite, partitioned };
     const cookie = new CookieLifetime(clock, attributes, maxAge);
-    this.#id = this.#request.sessionID = id;
+    this.#id = this.#request.sessionID = this.#state.label = id;
     return (this.#request.session = new SessionObject(this, { id, cookie }, values));
   }
 }

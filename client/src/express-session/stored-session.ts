@@ -4,7 +4,15 @@ import type { Session } from "../base/session.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { SessionActions } from "../web/session-actions.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
-import { hasLimits, idleMsOf, limitsOf, maxIdleMsOf } from "./login-terms.js";
+import {
+  idleMsOf,
+  inherit,
+  limitsIn,
+  limitsOf,
+  type LoginLimits,
+  maxIdleMsOf,
+  policyOf,
+} from "./login-terms.js";
 import { revokeMoved } from "./old-records.js";
 import type { OldSessions } from "./old-store.js";
 import type { LoginDetails, SessionOptions } from "./options.js";
@@ -24,9 +32,15 @@ import {
   valuesOf,
 } from "./session-data.js";
 import type { Loaded } from "./session-loader.js";
-import { hasLiveSuccessor, lineageOf } from "./successor.js";
+import { findSuccessor, lineageOf } from "./successor.js";
 
 type EndReason = "user-logout" | "replaced";
+
+/** What a new session is created with, and what it records of its login. */
+interface Terms {
+  readonly details: LoginDetails;
+  readonly limits?: LoginLimits;
+}
 
 /** How a session or its token ended during a request. */
 type Loss = "replaced" | "revoked" | "other";
@@ -112,24 +126,41 @@ export class StoredSession {
   async end(reason: EndReason): Promise<void> {
     const state = this.#state;
     const { session, cookies, sessions } = state;
-    const oldId = state.readOldCookie();
-    const isLogout = reason === "user-logout" && cookies !== undefined;
+    const isLogout = reason === "user-logout";
+    const why = { reason, initiatingEntity: "user" } as const;
     // Only a logout may use a replaced token, whose session a concurrent request has just renewed.
-    const isRetired = reason === "user-logout" && hasOutcome(state, "rotated");
-    const token = isRetired ? state.token : this.#mismatched;
-    if (token !== undefined) {
-      await orUnavailable(sessions.revoke({ token }, { reason, initiatingEntity: "user" }));
-      this.#mismatched = undefined;
-    }
-    const isHidden = cookies?.hasHiddenSession === true && oldId !== undefined;
-    if (isHidden) {
-      await orUnavailable(revokeMoved(sessions, oldId));
-      cookies.hasHiddenSession = false;
-    }
-    const wasUnusable = token !== undefined || isHidden || (isLogout && this.#isRedundant);
+    const token = isLogout && hasOutcome(state, "rotated") ? state.token : this.#mismatched;
+    if (token !== undefined) await orUnavailable(sessions.revoke({ token }, why));
+    this.#mismatched = undefined;
+    const wasHidden = isLogout && (await this.#endHidden());
     await this.#endLoaded(reason);
-    if (wasUnusable) state.forget();
-    await this.#old.destroy(this.#old.idOf(session), wasUnusable || isLogout ? oldId : undefined);
+    const successor = isLogout ? await this.#findSuccessor(this.#previous?.subject) : undefined;
+    if (successor !== undefined) await orUnavailable(sessions.revoke(successor, why));
+    if (token !== undefined || wasHidden || successor !== undefined) state.forget();
+    const endsOldCookie = cookies !== undefined && (isLogout || token !== undefined);
+    await this.#old.destroy(
+      this.#old.idOf(session),
+      endsOldCookie ? state.readOldCookie() : undefined,
+    );
+  }
+
+  /** Ends a moved session whose new cookie the browser has withheld. False if there is none. */
+  async #endHidden(): Promise<boolean> {
+    const { cookies, sessions } = this.#state;
+    const oldId = cookies?.hasHiddenSession === true ? this.#state.readOldCookie() : undefined;
+    if (cookies === undefined || oldId === undefined) return false;
+    await orUnavailable(revokeMoved(sessions, oldId));
+    await this.#old.destroy(oldId);
+    cookies.hasHiddenSession = false;
+    return true;
+  }
+
+  /** Returns the live session with which a concurrent request has replaced this request's. */
+  async #findSuccessor(subject = ""): Promise<Session | undefined> {
+    const previous = this.#loss === "replaced" ? this.#previous : undefined;
+    return (
+      previous && (await orUnavailable(findSuccessor(this.#state.sessions, previous, subject)))
+    );
   }
 
   /** Revokes the session that this request has loaded or created, if there is one. */
@@ -220,10 +251,16 @@ export class StoredSession {
     const values = encodeValues(valuesOf(session, this.#options));
     await this.#endLoaded("replaced");
     await this.#old.destroy(this.#old.idOf(session));
-    const { subject, aal, amr, authenticatedAtMs = session.createdAtMs, provider } = session;
-    const login = { ...this.#login, aal, amr, authenticatedAtMs, ...(provider && { provider }) };
-    const limits = { ...limitsOf(session), ...lifetimeOf(draft, maxIdleMsOf(session)) };
-    await this.#create({ ...draft, values }, subject, { ...(subject && login), ...limits });
+    const { subject, provider } = session;
+    const limits = limitsOf(session, this.#options);
+    const details = {
+      ...this.#login,
+      ...policyOf(session),
+      ...lifetimeOf(draft, maxIdleMsOf(session)),
+      ...(provider && { provider }),
+      notAfterMs: limits.notAfterMs ?? session.absoluteExpiresAtMs,
+    };
+    await this.#create({ ...draft, values }, subject, { details, limits });
   }
 
   /** Starts a session for a new visitor, a new `req.sessionID` or another user. */
@@ -233,11 +270,17 @@ export class StoredSession {
     // A login replaces an anonymous session atomically.
     const isBinding = subject !== "" && session?.subject === "" && saved !== undefined;
     const draft = saved === undefined || isBinding ? given : await this.#merge(given, saved);
-    if (subject === "") await this.#endLoaded("replaced");
-    else if (!isBinding) await this.end("replaced");
-    if (subject !== "") this.#login = await this.#detailsOf(draft, subject);
-    await this.#create(draft, subject, subject === "" ? {} : this.#login);
-    await this.#old.destroy(this.#old.idOf(isBinding || subject === "" ? session : undefined));
+    if (subject === "") {
+      await this.#endLoaded("replaced");
+      await this.#create(draft, subject, { details: {} });
+    } else {
+      await this.#endHidden();
+      if (!isBinding) await this.end("replaced");
+      const details = (this.#login = await this.#detailsOf(draft, subject));
+      const limits = limitsIn(details, this.#options, this.#state.parts.clock.wallMs());
+      await this.#create(draft, subject, { details, limits });
+    }
+    if (isBinding || subject === "") await this.#old.destroy(this.#old.idOf(session));
   }
 
   /** Applies a draft's changes to the latest data, which a concurrent request may have saved. */
@@ -255,21 +298,14 @@ export class StoredSession {
     const { login } = this.#options;
     const details = (await login?.(decodeValues(draft.values), this.#state.request.native)) ?? {};
     const previous = this.#previous;
-    if (previous?.subject !== subject) return details;
     // A regenerated session must escape neither its login's limits nor a logout at the provider.
-    const settings = decodeSettings(previous.attributes);
-    const isLimited = settings === undefined || (settings.isLimited ?? login !== undefined);
-    const { provider } = previous;
-    const inherits = isLimited && !hasLimits(details);
-    return { ...(inherits && limitsOf(previous)), ...(provider && { provider }), ...details };
+    return previous?.subject === subject ? inherit(details, previous, this.#options) : details;
   }
 
-  async #create(draft: Draft, subject: string, details: LoginDetails = {}): Promise<void> {
+  async #create(draft: Draft, subject: string, { details, limits }: Terms): Promise<void> {
     const { policy = POLICY } = this.#options;
     const maxIdleMs = details.maxIdleTimeoutMs ?? details.idleTimeoutMs;
-    // The store cannot find a session whose `genid` returned an id that is no valid label.
-    const label = /^.{1,256}$/su.test(draft.id) && { label: draft.id };
-    const terms = { policy, ...label, ...lifetimeOf(draft, maxIdleMs), ...details };
+    const terms = { policy, ...lifetimeOf(draft, maxIdleMs), ...details };
     const previous = this.#previous;
     if (previous?.subject === "") throw new SessionRefusal("revoked");
     if (subject === "") {
@@ -278,14 +314,12 @@ export class StoredSession {
     }
     if (this.#loss !== undefined) {
       // No session is created, so data that was copied from an ended session logs nobody in.
-      const search = this.#loss === "replaced" && previous !== undefined;
-      this.#isRedundant =
-        search && (await orUnavailable(hasLiveSuccessor(this.#state.sessions, previous, subject)));
+      this.#isRedundant = (await this.#findSuccessor(subject)) !== undefined;
       if (this.#isRedundant) return;
       throw new SessionRefusal("revoked");
     }
     const lineage = previous && lineageOf(previous);
-    const whole = toAttributes(draft, { maxIdleMs, isLimited: hasLimits(details), lineage });
+    const whole = toAttributes(draft, { maxIdleMs, ...limits, lineage });
     const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), whole);
     await this.#actions.login({ ...terms, subject, attributes, removeAttributes: remove }, whole);
   }

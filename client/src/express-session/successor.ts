@@ -13,21 +13,22 @@ export function lineageOf({ attributes, sessionId }: Session): string {
   return decodeSettings(attributes)?.lineage ?? sessionId;
 }
 
-/** True if a live session of `subject` has replaced `previous`, or does so within a few seconds. */
-export async function hasLiveSuccessor(
+/** Returns the live session of `subject` that has replaced `previous`, or does so within seconds. */
+export async function findSuccessor(
   sessions: TenantSessions,
   previous: Session,
   subject: string,
-): Promise<boolean> {
+): Promise<Session | undefined> {
   const lineage = lineageOf(previous);
   for (const pauseMs of PAUSES_MS) {
     if (pauseMs > 0) await sleep(pauseMs);
     let pageToken = "";
     for (let page = 0; page < PAGES_MAX && (page === 0 || pageToken !== ""); page += 1) {
       const listed = await sessions.list(subject, { pageSize: 500, pageToken });
-      if (listed.sessions.some((session) => lineageOf(session) === lineage)) return true;
+      const found = listed.sessions.find((session) => lineageOf(session) === lineage);
+      if (found !== undefined) return found;
       pageToken = listed.nextPageToken ?? "";
     }
   }
-  return false;
+  return undefined;
 }

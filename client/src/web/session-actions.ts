@@ -97,7 +97,8 @@ export class SessionActions<Native> implements RequestSession {
       if (validation.kind === "invalid" && validation.outcome === "rotated")
         throw this.#state.refuse();
       this.#expectNoResponse();
-      const details = { policy: "anonymous", ...options, device: this.#deviceOf(options) };
+      const device = this.#deviceOf(options);
+      const details = { policy: "anonymous", ...this.#label(), ...options, device };
       return (await this.#create({ ...details, anonymous: true })).session;
     });
   }
@@ -111,6 +112,7 @@ export class SessionActions<Native> implements RequestSession {
       this.#expectNoResponse();
       const details = {
         authenticatedAtMs: parts.clock.wallMs(),
+        ...this.#label(),
         ...given,
         device: this.#deviceOf(given),
       };
@@ -261,6 +263,12 @@ export class SessionActions<Native> implements RequestSession {
         "Cannot set the session cookie: the response headers were already sent. Await this call before responding",
       );
     }
+  }
+
+  /** A session whose application has chosen an unusable label is created without one. */
+  #label(): Pick<StartOptions, "label"> {
+    const { label = "" } = this.#state;
+    return label !== "" && Buffer.byteLength(label) <= 1_024 ? { label } : {};
   }
 
   #deviceOf({ device }: Pick<StartOptions, "device">): DeviceOptions {

@@ -52,6 +52,8 @@ export class VisitState<Native> {
   token: string | undefined;
   validation = NO_TOKEN;
   hasResponded = false;
+  /** The label of the sessions that this request starts. */
+  label: string | undefined;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
