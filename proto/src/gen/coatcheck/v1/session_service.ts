@@ -1222,7 +1222,8 @@ export interface RevokeProviderSessionsRequest {
   /**
    * Required. The claims of the logout token. A session matches if its `provider` has the same
    * issuer and client id, the same `session_id` (or, if either has none, the same `subject`), and
-   * an `issued_at` that is not later than the logout's.
+   * an `issued_at` that is not later than the logout's, or at most two seconds later if the
+   * `session_id` matches.
    */
   logout?:
     | ProviderLogin
