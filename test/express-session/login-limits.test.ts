@@ -2,7 +2,7 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
-import { call, changing, openShop, renew } from "./shop.js";
+import { call, changing, openShop, renew, userIdOf } from "./shop.js";
 
 const HOUR_MS = 3_600_000;
 
@@ -118,7 +118,7 @@ it("ends a session that names a user but was created before the subject option",
   const { sessions, visitor, start, stored } = await openWith({});
   await visitor.open("/set?userId=ada&cart=coat");
   const before = visitor.copy();
-  visitor.instances = [await start({ subject: (values) => values["userId"] })];
+  visitor.instances = [await start({ subject: userIdOf })];
   await sessions.revokeSubject("ada");
 
   expect((await visitor.open()).cart).toBeUndefined();

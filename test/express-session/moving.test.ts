@@ -2,7 +2,7 @@ import expressSession from "express-session";
 import { describe, expect, it, vi } from "vitest";
 
 import { connect } from "../web/site.js";
-import { call, changing, collectWarnings, openBoth, renew } from "./shop.js";
+import { call, changing, collectWarnings, openBoth, renew, userIdOf } from "./shop.js";
 
 const DAY_MS = 86_400_000;
 
@@ -219,7 +219,7 @@ it('keeps a moved session if secure: "auto" gives each protocol its own cookie',
 describe.each([{ touch: undefined }, { disableTouch: true }])("an old store with %o", (flaw) => {
   async function openMoved() {
     const oldStore = Object.assign(new expressSession.MemoryStore(), flaw);
-    const both = await openBoth({ cookie: { maxAge: 600_000 } }, undefined, oldStore as never);
+    const both = await openBoth({ cookie: { maxAge: 600_000 } }, undefined, oldStore);
     const { id } = await both.visitor.logIn(7);
     await both.at(both.current);
     both.clock.shiftMs = 400_000;
@@ -327,7 +327,7 @@ it("does not move a session again under a subject that was added later", async (
   const both = await openBoth();
   await both.visitor.open("/set?userId=ada&cart=coat");
   await both.at(both.current);
-  const later = await both.start({ ...both.newOptions, subject: (values) => values["userId"] });
+  const later = await both.start({ ...both.newOptions, subject: userIdOf });
   await both.sessions.revokeSubject("ada");
 
   for (const instance of [later, later, both.old]) {

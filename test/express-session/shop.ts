@@ -79,6 +79,10 @@ export async function renew(request: Request) {
   Object.assign(request.session, values);
 }
 
+export function userIdOf(values: Record<string, unknown>) {
+  return values["userId"];
+}
+
 export function collectWarnings(): string[] {
   const warnings: string[] = [];
   const spy = vi.spyOn(process, "emitWarning").mockImplementation((text) => {

@@ -1,17 +1,15 @@
-import { promisify } from "node:util";
-
 import { session, SessionStore } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 import { expect, it, vi } from "vitest";
 
-import { changing, collectWarnings, openBoth, openShop } from "./shop.js";
+import { changing, collectWarnings, openBoth, openShop, userIdOf } from "./shop.js";
 
 it("ends a session by req.sessionID, from any process, and again without an error", async () => {
   const { sessions, visitor, stored } = await openShop();
   const { id } = await visitor.logIn(7);
 
   for (const store of [new SessionStore(sessions), new SessionStore(sessions)]) {
-    await promisify((done: (error: unknown) => void) => void store.destroy(id, done))();
+    await store.destroy(id);
     expect(await store.get(id)).toBeNull();
   }
 
@@ -57,7 +55,7 @@ it("reads a session without touching it, and only for its own clientId", async (
 });
 
 it("follows the id through a login without regenerate", async () => {
-  const { sessions, visitor, stored } = await openShop({ subject: (values) => values["userId"] });
+  const { sessions, visitor, stored } = await openShop({ subject: userIdOf });
   const { id } = await visitor.open("/set?cart=coat");
   await visitor.open("/set?userId=ada");
 
@@ -151,7 +149,7 @@ it("does not return a session that was created before the subject option", async
   const { id } = await visitor.open("/set?userId=ada");
   const store = new SessionStore(sessions);
 
-  await start({ store, subject: (values) => values["userId"] });
+  await start({ store, subject: userIdOf });
 
   expect(await store.get(id)).toBeNull();
 });

@@ -1,6 +1,5 @@
-import { describe, expect, it } from "vitest";
-
 import { type CookieInputs, decideCookie } from "#client/web/cookie-decision.js";
+import { describe, expect, it } from "vitest";
 
 import { WEB_FRAMEWORKS } from "./frameworks/http.js";
 import { Browser, openSite, startApplication } from "./site.js";

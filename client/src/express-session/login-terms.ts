@@ -1,4 +1,6 @@
+import type { Clock } from "../base/clock.js";
 import type { Session } from "../base/session.js";
+import { dateAfter } from "./cookie-lifetime.js";
 import type { LoginDetails, SessionOptions } from "./options.js";
 import { decodeSettings, IDLE_MAX_MS, POLICY } from "./session-data.js";
 
@@ -14,11 +16,12 @@ export interface LoginLimits {
 export function limitsIn(
   details: LoginDetails,
   options: SessionOptions,
-  nowMs: number,
+  clock: Clock,
 ): LoginLimits {
   const { policy: usual = POLICY } = options;
-  const { policy = usual, notAfterMs = Infinity, absoluteTimeoutMs = Infinity } = details;
-  const deadlineMs = Math.min(notAfterMs, nowMs + absoluteTimeoutMs);
+  const { policy = usual, notAfterMs = Infinity, absoluteTimeoutMs } = details;
+  const end = absoluteTimeoutMs === undefined ? undefined : dateAfter(absoluteTimeoutMs, clock);
+  const deadlineMs = Math.min(notAfterMs, end?.getTime() ?? Infinity);
   return {
     hasOwnPolicy: policy !== usual,
     notAfterMs: deadlineMs === Infinity ? undefined : deadlineMs,

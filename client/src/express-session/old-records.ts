@@ -24,7 +24,7 @@ export async function revokeMoved(sessions: TenantSessions, id: string): Promise
 export function canTouch(store: OldStore): boolean {
   const { disableTouch, options } = store as SessionValues;
   const { disableTouch: inOptions } = Object(options) as SessionValues;
-  return store.touch !== undefined && !disableTouch && !inOptions;
+  return store.touch !== undefined && ![disableTouch, inOptions].some(Boolean);
 }
 
 /** Returns the expiry that was written with a record. A `touch` may have extended it since. */
@@ -40,8 +40,9 @@ export async function callStore<Result>(
 ): Promise<Result | undefined> {
   return await new Promise((resolve, reject) => {
     const returned = method((error, result) => {
+      const isFailure = Boolean(error);
       // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- The store's own error
-      if (error) reject(error);
+      if (isFailure) reject(error);
       else resolve(result);
     });
     Promise.resolve(returned).catch(reject);

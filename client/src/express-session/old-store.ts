@@ -5,7 +5,7 @@ import type { Session } from "../base/session.js";
 import { unsignedId } from "../web/imported-cookie.js";
 import type { Secret } from "../web/signatures.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
-import { dateAfter } from "./cookie-lifetime.js";
+import { dateAfter, msUntil } from "./cookie-lifetime.js";
 import { callStore, canTouch, expiryOf, readRecord } from "./old-records.js";
 import type { OldStore, SessionOptions } from "./options.js";
 import type { Reporter } from "./reporter.js";
@@ -110,7 +110,7 @@ export class OldSessions {
     const record = await readRecord(store, id);
     const { maxAge = null, oldExpiresAtMs = Infinity } = decodeSettings(session.attributes) ?? {};
     if (record === undefined) {
-      const hasExpired = !canTouch(store) && parts.clock.wallMs() >= oldExpiresAtMs;
+      const hasExpired = !canTouch(store) && msUntil(new Date(oldExpiresAtMs), parts.clock) <= 0;
       if (!hasExpired) await revoke(state, "user-logout");
     } else if ((subjectIfKnown(encodeValues(record), this.#options) ?? "") !== session.subject) {
       await revoke(state, "user-logout");

@@ -115,7 +115,8 @@ export function decodeValues(attributes: ReadonlyMap<string, string>): SessionVa
 
 /** Returns the data of `req.session` for a session. */
 export function valuesOf({ attributes, subject }: Session, options: SubjectOption): SessionValues {
-  const { [PERSISTENT_ATTRIBUTE]: _hidden, ...values } = decodeValues(attributes);
+  const values = decodeValues(attributes);
+  Reflect.deleteProperty(values, PERSISTENT_ATTRIBUTE);
   // `coatcheck import` and the other adapters store the user only as the subject.
   if (subject !== "" && options.subject === undefined && decodeSettings(attributes) === undefined) {
     values["passport"] ??= { user: subject };

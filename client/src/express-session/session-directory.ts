@@ -123,7 +123,8 @@ export class SessionDirectory {
     // A session that another adapter created has its own id as `req.sessionID`.
     const seenId = this.recent.get(id) ?? (isSessionId(id) ? id : undefined);
     const isListed = found.sessions.some(({ sessionId }) => sessionId === seenId);
-    const seen = seenId && !isListed ? await getIfExists(sessions, seenId) : [];
+    const isUnlisted = seenId !== undefined && seenId !== NO_SESSION && !isListed;
+    const seen = isUnlisted ? await getIfExists(sessions, seenId) : [];
     const all = [...found.sessions, ...seen.filter((session) => session.clientId === clientId)];
     all.sort((one, other) => one.createdAtMs - other.createdAtMs);
     const latest = all.find(({ state }) => state === "active") ?? all.at(-1);

@@ -8,9 +8,9 @@ import { sessionIdOf } from "../base/token.js";
 import type { SessionClient } from "../session-client.js";
 import type { GateOptions } from "../web/gate-options.js";
 import type { GateRequest } from "../web/gate-parts.js";
-import { SessionCookies } from "../web/session-cookies.js";
 import { describeRequest } from "../web/node-http.js";
 import { SessionActions } from "../web/session-actions.js";
+import { SessionCookies } from "../web/session-cookies.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
 import { OldSessions, revoke } from "./old-store.js";
@@ -94,7 +94,7 @@ export class SessionLoader {
       gate === this.#plainGate || this.#plainCookies?.read(request.header("cookie")) !== undefined;
     const visit = await gate.open(hasOtherCookie ? { ...request, hasOtherCookie } : request);
     if (visit.refusal !== undefined) throw visit.refusal;
-    const actions = visit.coatcheck as SessionActions<Request>;
+    const actions = SessionActions.of<Request>(visit.coatcheck);
     const state = SessionActions.stateOf<Request>(actions);
     const options = this.#options;
     // Separate secrets kept applications apart. One's user ids may mean other users in another.

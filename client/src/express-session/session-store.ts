@@ -54,7 +54,7 @@ export class SessionStore extends EventEmitter {
   }
 
   /** `onError` is the promise's result if the callback receives an error. */
-  // eslint-disable-next-line @typescript-eslint/promise-function-async -- It returns a handled promise
+
   #run<Result>(
     done: StoreCallback<Result> | undefined,
     onError: Result,

@@ -114,7 +114,8 @@ export class SessionTracker implements Operations {
     cookies?.noteRenewal();
     // A concurrent request may have changed the lifetime, which this one must not revert.
     const latest = cookies?.latest(this.#state);
-    const settings = latest?.kind === "valid" && decodeSettings(latest.session.attributes);
+    const settings =
+      latest?.kind === "valid" ? decodeSettings(latest.session.attributes) : undefined;
     if (settings && session.cookie.originalMaxAge === this.#loadedMaxAge) {
       session.cookie.maxAge = settings.maxAge;
     }
@@ -137,7 +138,8 @@ export class SessionTracker implements Operations {
     const id = this.#id;
     if (reason === "user-logout") this.#id = undefined;
     await this.#stored.end(reason);
-    if (id !== undefined && this.#state.cookies?.isChanging) this.#recent.set(id, NO_SESSION);
+    if (id !== undefined && this.#state.cookies?.isChanging === true)
+      this.#recent.set(id, NO_SESSION);
   }
 
   #saveIfNeeded(): Promise<void> | undefined {

@@ -13,7 +13,6 @@ import {
   maxIdleMsOf,
   policyOf,
 } from "./login-terms.js";
-import { revokeMoved } from "./old-records.js";
 import type { OldSessions } from "./old-store.js";
 import type { LoginDetails, SessionOptions } from "./options.js";
 import {
@@ -31,19 +30,15 @@ import {
   toAttributes,
   valuesOf,
 } from "./session-data.js";
+import { type EndReason, SessionEnding } from "./session-ending.js";
 import type { Loaded } from "./session-loader.js";
-import { findSuccessor, lineageOf } from "./successor.js";
-
-type EndReason = "user-logout" | "replaced";
+import { lineageOf } from "./successor.js";
 
 /** What a new session is created with, and what it records of its login. */
 interface Terms {
   readonly details: LoginDetails;
   readonly limits?: LoginLimits;
 }
-
-/** How a session or its token ended during a request. */
-type Loss = "replaced" | "revoked" | "other";
 
 /**
  * The session at the authority, for one request. It turns a draft of `req.session` into an update,
@@ -56,16 +51,11 @@ export class StoredSession {
   readonly #actions: SessionActions<Request>;
   readonly #options: SessionOptions;
   readonly #old: OldSessions;
+  readonly #ending: SessionEnding;
   /** The draft that the authority has, as far as this request knows. */
   #saved: Draft | undefined;
-  /** The session that this request has tried to end, if it may hold a login. */
-  #previous: Session | undefined;
-  /** Set if that session had already ended. Its data must then not log anybody in. */
-  #loss: Loss | undefined;
   /** True if a concurrent request has made this request's change, and delivers the cookie. */
   #isRedundant = false;
-  /** The request's token, if it failed the binding check. It can still end its session. */
-  #mismatched: string | undefined;
   /** The details of the login that this request made, if it made one. */
   #login: LoginDetails | undefined;
 
@@ -74,7 +64,7 @@ export class StoredSession {
     this.#state = state;
     this.#actions = actions;
     this.#options = options;
-    this.#mismatched = hasOutcome(state, "binding-mismatch") ? state.token : undefined;
+    this.#ending = new SessionEnding(state, old);
   }
 
   get exists(): boolean {
@@ -124,89 +114,10 @@ export class StoredSession {
 
   /** Ends the browser's session, even if this request could not use it, and clears the cookie. */
   async end(reason: EndReason): Promise<void> {
-    const state = this.#state;
-    const { session, cookies, sessions } = state;
-    const isLogout = reason === "user-logout";
-    const why = { reason, initiatingEntity: "user" } as const;
-    // Only a logout may use a replaced token, whose session a concurrent request has just renewed.
-    const token = isLogout && hasOutcome(state, "rotated") ? state.token : this.#mismatched;
-    if (token !== undefined) await orUnavailable(sessions.revoke({ token }, why));
-    this.#mismatched = undefined;
-    const wasHidden = isLogout && (await this.#endHidden());
-    await this.#endLoaded(reason);
-    const successor = isLogout ? await this.#findSuccessor(this.#previous?.subject) : undefined;
-    if (successor !== undefined) await orUnavailable(sessions.revoke(successor, why));
-    if (token !== undefined || wasHidden || successor !== undefined) state.forget();
-    const endsOldCookie = cookies !== undefined && (isLogout || token !== undefined);
-    await this.#old.destroy(
-      this.#old.idOf(session),
-      endsOldCookie ? state.readOldCookie() : undefined,
-    );
-  }
-
-  /** Ends a moved session whose new cookie the browser has withheld. False if there is none. */
-  async #endHidden(): Promise<boolean> {
-    const { cookies, sessions } = this.#state;
-    const oldId = cookies?.hasHiddenSession === true ? this.#state.readOldCookie() : undefined;
-    if (cookies === undefined || oldId === undefined) return false;
-    await orUnavailable(revokeMoved(sessions, oldId));
-    await this.#old.destroy(oldId);
-    cookies.hasHiddenSession = false;
-    return true;
-  }
-
-  /** Returns the live session with which a concurrent request has replaced this request's. */
-  async #findSuccessor(subject = ""): Promise<Session | undefined> {
-    const previous = this.#loss === "replaced" ? this.#previous : undefined;
-    return (
-      previous && (await orUnavailable(findSuccessor(this.#state.sessions, previous, subject)))
-    );
-  }
-
-  /** Revokes the session that this request has loaded or created, if there is one. */
-  async #endLoaded(reason: EndReason): Promise<void> {
-    const state = this.#state;
-    const { session, token = "" } = state;
     const saved = this.#saved;
-    if (session !== undefined) {
-      const wasLive = await this.#revoke(session, token, reason);
-      const loss = wasLive ? undefined : await this.#lossOf(token);
-      // Without a `subject`, an anonymous session can hold a login, which `regenerate` could copy.
-      if (session.subject !== "" || (loss === "revoked" && reason === "replaced")) {
-        this.#previous = session;
-        this.#loss ??= loss;
-      }
-      // If a concurrent request has replaced the session, the browser may have its cookie already.
-      if (wasLive || reason !== "replaced") state.forget();
-      else state.detach();
-    } else if (saved !== undefined && subjectIfKnown(saved.values, this.#options) !== "") {
-      this.#loss ??= "other";
-    }
+    await this.#ending.end(reason, saved && subjectIfKnown(saved.values, this.#options) !== "");
     this.#saved = undefined;
     this.#isRedundant = false;
-  }
-
-  /** Returns false if the session or its token had already ended. */
-  async #revoke(session: Session, token: string, reason: EndReason): Promise<boolean> {
-    const { sessions } = this.#state;
-    // A token that a password change has replaced can still revoke its session, so check it first.
-    // The hint bypasses the cache, whose lag could let such a token start a new session.
-    const isLogin = reason === "replaced" && session.subject !== "";
-    const hint = isLogin && { versionHint: Number.MAX_SAFE_INTEGER };
-    const checked = await sessions.validate(token, { touch: false, ...hint });
-    if (checked.kind === "invalid" && checked.outcome === "rotated" && reason === "replaced")
-      return false;
-    if (checked.kind === "unavailable" && isLogin) throw this.#state.refuse(checked);
-    const why = { reason, initiatingEntity: "user" } as const;
-    const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, why));
-    return checked.kind !== "invalid" && found && !alreadyRevoked;
-  }
-
-  async #lossOf(token: string | undefined): Promise<Loss> {
-    const checked = await this.#state.sessions.validate(token, { touch: false });
-    if (checked.kind !== "invalid") return "other";
-    if (checked.ended?.reason === "replaced") return "replaced";
-    return checked.outcome === "revoked" ? "revoked" : "other";
   }
 
   async #update(draft: Draft, saved: Draft): Promise<void> {
@@ -230,7 +141,9 @@ export class StoredSession {
     } catch (error) {
       const isRefused = error instanceof SessionRefusal && error.status === 401;
       this.#isRedundant =
-        isRefused && isOnlyLifetime && (await this.#lossOf(this.#state.token)) === "replaced";
+        isRefused &&
+        isOnlyLifetime &&
+        (await this.#ending.lossOf(this.#state.token)) === "replaced";
       if (!this.#isRedundant) throw error;
     }
   }
@@ -249,8 +162,7 @@ export class StoredSession {
   /** Replaces the session with one for the same login. */
   async #continue(draft: Draft, session: Session): Promise<void> {
     const values = encodeValues(valuesOf(session, this.#options));
-    await this.#endLoaded("replaced");
-    await this.#old.destroy(this.#old.idOf(session));
+    await this.end("replaced");
     const { subject, provider } = session;
     const limits = limitsOf(session, this.#options);
     const details = {
@@ -271,16 +183,16 @@ export class StoredSession {
     const isBinding = subject !== "" && session?.subject === "" && saved !== undefined;
     const draft = saved === undefined || isBinding ? given : await this.#merge(given, saved);
     if (subject === "") {
-      await this.#endLoaded("replaced");
+      if (session !== undefined) await this.end("replaced");
       await this.#create(draft, subject, { details: {} });
     } else {
-      await this.#endHidden();
+      await this.#ending.endHidden();
       if (!isBinding) await this.end("replaced");
       const details = (this.#login = await this.#detailsOf(draft, subject));
-      const limits = limitsIn(details, this.#options, this.#state.parts.clock.wallMs());
+      const limits = limitsIn(details, this.#options, this.#state.parts.clock);
       await this.#create(draft, subject, { details, limits });
     }
-    if (isBinding || subject === "") await this.#old.destroy(this.#old.idOf(session));
+    if (isBinding) await this.#old.destroy(this.#old.idOf(session));
   }
 
   /** Applies a draft's changes to the latest data, which a concurrent request may have saved. */
@@ -297,7 +209,7 @@ export class StoredSession {
   async #detailsOf(draft: Draft, subject: string): Promise<LoginDetails> {
     const { login } = this.#options;
     const details = (await login?.(decodeValues(draft.values), this.#state.request.native)) ?? {};
-    const previous = this.#previous;
+    const { previous } = this.#ending;
     // A regenerated session must escape neither its login's limits nor a logout at the provider.
     return previous?.subject === subject ? inherit(details, previous, this.#options) : details;
   }
@@ -306,15 +218,15 @@ export class StoredSession {
     const { policy = POLICY } = this.#options;
     const maxIdleMs = details.maxIdleTimeoutMs ?? details.idleTimeoutMs;
     const terms = { policy, ...lifetimeOf(draft, maxIdleMs), ...details };
-    const previous = this.#previous;
+    const { previous } = this.#ending;
     if (previous?.subject === "") throw new SessionRefusal("revoked");
     if (subject === "") {
       await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, { maxIdleMs }) });
       return;
     }
-    if (this.#loss !== undefined) {
+    if (this.#ending.loss !== undefined) {
       // No session is created, so data that was copied from an ended session logs nobody in.
-      this.#isRedundant = (await this.#findSuccessor(subject)) !== undefined;
+      this.#isRedundant = (await this.#ending.findSuccessor(subject)) !== undefined;
       if (this.#isRedundant) return;
       throw new SessionRefusal("revoked");
     }
@@ -323,8 +235,4 @@ export class StoredSession {
     const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), whole);
     await this.#actions.login({ ...terms, subject, attributes, removeAttributes: remove }, whole);
   }
-}
-
-function hasOutcome({ validation }: VisitState<Request>, outcome: string): boolean {
-  return validation.kind === "invalid" && validation.outcome === outcome;
 }

@@ -25,7 +25,7 @@ import type {
   RequestSession,
   StartOptions,
 } from "./request-session.js";
-import { abortedFollow, orUnavailable, VisitState } from "./visit-state.js";
+import { type VisitState, abortedFollow, orUnavailable } from "./visit-state.js";
 
 const LOGIN: Shape<LoginOptions> = {
   subject: name,
@@ -67,11 +67,15 @@ export class SessionActions<Native> implements RequestSession {
     );
   }
 
-  /** Returns the state behind the actions, for an adapter that needs more than they offer. */
-  static stateOf<Native>(coatcheck: RequestSession): VisitState<Native> {
-    const state: unknown = #state in coatcheck && coatcheck.#state;
-    if (state instanceof VisitState) return state as VisitState<Native>;
+  /** Returns the implementation, for an adapter that needs more than `RequestSession` offers. */
+  static of<Native>(coatcheck: RequestSession): SessionActions<Native> {
+    if (coatcheck instanceof SessionActions) return coatcheck as SessionActions<Native>;
     throw new TypeError("Expected the `coatcheck` object of a request");
+  }
+
+  /** Returns the state behind the actions. */
+  static stateOf<Native>(coatcheck: RequestSession): VisitState<Native> {
+    return SessionActions.of<Native>(coatcheck).#state;
   }
 
   get session(): Session | undefined {

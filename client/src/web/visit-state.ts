@@ -136,7 +136,7 @@ export class VisitState<Native> {
   adopt(issued: Issued, session?: "shared"): void {
     this.token = issued.token.reveal();
     this.#reusable = undefined;
-    this.cookies?.noteIssued(issued, session && this.follow());
+    this.cookies?.noteIssued(issued, session === "shared" ? this.follow() : undefined);
   }
 
   /** Leaves the request without a session, and the cookies as they are. */

@@ -1,0 +1,118 @@
+import type { Request } from "express";
+
+import type { Session } from "../base/session.js";
+import { orUnavailable, type VisitState } from "../web/visit-state.js";
+import { revokeMoved } from "./old-records.js";
+import type { OldSessions } from "./old-store.js";
+import { findSuccessor } from "./successor.js";
+
+/** Why a request ends its session. */
+export type EndReason = "user-logout" | "replaced";
+
+/** How a session or its token ended during a request. */
+type Loss = "replaced" | "revoked" | "other";
+
+/** Ends the session of one request, and remembers whether another party had ended it first. */
+export class SessionEnding {
+  /** The session that this request has tried to end, if it may hold a login. */
+  previous: Session | undefined;
+  /** Set if that session had already ended. Its data must then not log anybody in. */
+  loss: Loss | undefined;
+  readonly #state: VisitState<Request>;
+  readonly #old: OldSessions;
+  /** The request's token, if it failed the binding check. It can still end its session. */
+  #mismatched: string | undefined;
+
+  constructor(state: VisitState<Request>, old: OldSessions) {
+    this.#state = state;
+    this.#old = old;
+    this.#mismatched = hasOutcome(state, "binding-mismatch") ? state.token : undefined;
+  }
+
+  /**
+   * Ends the browser's session, even if this request could not use it, and clears the cookie.
+   * `hadLogin` says whether the request has loaded or saved a user's data.
+   */
+  async end(reason: EndReason, hadLogin = false): Promise<void> {
+    const state = this.#state;
+    const { session, cookies, sessions } = state;
+    const isLogout = reason === "user-logout";
+    const why = { reason, initiatingEntity: "user" } as const;
+    // Only a logout may use a replaced token, whose session a concurrent request has just renewed.
+    const token = isLogout && hasOutcome(state, "rotated") ? state.token : this.#mismatched;
+    if (token !== undefined) await orUnavailable(sessions.revoke({ token }, why));
+    this.#mismatched = undefined;
+    const wasHidden = isLogout && (await this.endHidden());
+    if (session !== undefined) await this.#endLoaded(session, reason);
+    else if (hadLogin) this.loss ??= "other";
+    const successor = isLogout ? await this.findSuccessor(this.previous?.subject) : undefined;
+    if (successor !== undefined) await orUnavailable(sessions.revoke(successor, why));
+    if (token !== undefined || wasHidden || successor !== undefined) state.forget();
+    const endsOldCookie = cookies !== undefined && (isLogout || token !== undefined);
+    await this.#old.destroy(
+      this.#old.idOf(session),
+      endsOldCookie ? state.readOldCookie() : undefined,
+    );
+  }
+
+  /** Ends a moved session whose new cookie the browser has withheld. False if there is none. */
+  async endHidden(): Promise<boolean> {
+    const { cookies, sessions } = this.#state;
+    const oldId = cookies?.hasHiddenSession === true ? this.#state.readOldCookie() : undefined;
+    if (cookies === undefined || oldId === undefined) return false;
+    await orUnavailable(revokeMoved(sessions, oldId));
+    await this.#old.destroy(oldId);
+    cookies.hasHiddenSession = false;
+    return true;
+  }
+
+  /** Returns the live session with which a concurrent request has replaced this request's. */
+  async findSuccessor(subject = ""): Promise<Session | undefined> {
+    const previous = this.loss === "replaced" ? this.previous : undefined;
+    return (
+      previous && (await orUnavailable(findSuccessor(this.#state.sessions, previous, subject)))
+    );
+  }
+
+  async #endLoaded(session: Session, reason: EndReason): Promise<void> {
+    const state = this.#state;
+    const { token = "" } = state;
+    const wasLive = await this.#revoke(session, token, reason);
+    const loss = wasLive ? undefined : await this.lossOf(token);
+    // Without a `subject`, an anonymous session can hold a login, which `regenerate` could copy.
+    if (session.subject !== "" || (loss === "revoked" && reason === "replaced")) {
+      this.previous = session;
+      this.loss ??= loss;
+    }
+    // If a concurrent request has replaced the session, the browser may have its cookie already.
+    if (wasLive || reason !== "replaced") state.forget();
+    else state.detach();
+  }
+
+  /** Returns false if the session or its token had already ended. */
+  async #revoke(session: Session, token: string, reason: EndReason): Promise<boolean> {
+    const { sessions } = this.#state;
+    // A token that a password change has replaced can still revoke its session, so check it first.
+    // The hint bypasses the cache, whose lag could let such a token start a new session.
+    const isLogin = reason === "replaced" && session.subject !== "";
+    const hint = isLogin && { versionHint: Number.MAX_SAFE_INTEGER };
+    const checked = await sessions.validate(token, { touch: false, ...hint });
+    if (checked.kind === "invalid" && checked.outcome === "rotated" && reason === "replaced")
+      return false;
+    if (checked.kind === "unavailable" && isLogin) throw this.#state.refuse(checked);
+    const why = { reason, initiatingEntity: "user" } as const;
+    const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, why));
+    return checked.kind !== "invalid" && found && !alreadyRevoked;
+  }
+
+  async lossOf(token: string | undefined): Promise<Loss> {
+    const checked = await this.#state.sessions.validate(token, { touch: false });
+    if (checked.kind !== "invalid") return "other";
+    if (checked.ended?.reason === "replaced") return "replaced";
+    return checked.outcome === "revoked" ? "revoked" : "other";
+  }
+}
+
+function hasOutcome({ validation }: VisitState<Request>, outcome: string): boolean {
+  return validation.kind === "invalid" && validation.outcome === outcome;
+}
