@@ -22,6 +22,7 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["faults", "npm run faults -- --seconds 600"],
   ["crowd", "npm run test:crowd"],
   ["stores", "npm run test:stores"],
+  ["generated", "COATCHECK_TEST_STEPS=100000 npm test -- express-session/generated"],
   ["model", "npm run test:model"],
   ["schedules", "npm run test:schedules"],
   ["mutants", "npm run test:mutants"],

@@ -54,6 +54,7 @@ const REDIS = "support/redis-global-setup.ts";
 
 const GLOBAL_SETUP: Readonly<Record<string, string>> = {
   contract: REDIS,
+  "express-session": REDIS,
   redis: REDIS,
   fault: REDIS,
   foreign: REDIS,

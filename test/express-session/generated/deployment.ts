@@ -1,0 +1,112 @@
+// Turns a program's options into the two instances of an application.
+
+import type { RequestListener } from "node:http";
+
+import type { SessionClient } from "@coatcheck/client";
+import type { RequestSession } from "@coatcheck/client/express";
+import type { LoginDetails } from "@coatcheck/client/express-session";
+import expressSession from "express-session";
+
+import type { Exchange, User, View } from "./exchange.js";
+import type { OldStore } from "./old-store.js";
+import { servePlain } from "./plain-application.js";
+import { MINUTE, type Options, type Program } from "./program.js";
+import { serveSession, userIn } from "./session-application.js";
+import type { World } from "./world.js";
+
+const SECRET = "a secret of the application";
+
+export interface Setting {
+  readonly world: World;
+  readonly program: Program;
+  readonly oldStore: OldStore;
+  readonly termsOf: (user: User | undefined) => LoginDetails | undefined;
+}
+
+/** One instance, as the browser and the operator use it. */
+export interface Deployed {
+  listener(exchange: Exchange): Promise<RequestListener> | RequestListener;
+  /** Calls `destroy` on the store that the application passes to its middleware. */
+  readonly destroy?: (sessionID: string) => Promise<unknown>;
+}
+
+function sharedOptions({ adapter, name }: Program, { rolling, saveUninitialized, unset }: Options) {
+  const oldName = adapter === "express-session" ? name : "connect.sid";
+  return { secret: SECRET, name: oldName, resave: false, rolling, saveUninitialized, unset };
+}
+
+/** express-session. Before a move, its cookie has express-session's default attributes. */
+export function deployOriginal({ program, oldStore }: Setting, options: Options): Deployed {
+  const { sameSite, userKey } = program;
+  const cookie = {
+    ...(options.maxAge !== null && { maxAge: options.maxAge }),
+    ...(program.oldStore === "none" && { secure: true, sameSite }),
+  };
+  const middleware = expressSession({
+    ...sharedOptions(program, options),
+    cookie,
+    store: oldStore,
+  });
+  return {
+    listener: (exchange) => serveSession(exchange, { middleware, userKey, inspect: () => ({}) }),
+    destroy: (sessionID) => oldStore.destroy(sessionID),
+  };
+}
+
+export function deployCoatcheck(
+  setting: Setting,
+  options: Options,
+  sessions: SessionClient,
+): Deployed {
+  const { world, program, termsOf } = setting;
+  const { adapter, sameSite, userKey } = program;
+  const { sdk, clock } = world;
+  const oldStore = program.oldStore === "none" ? undefined : setting.oldStore;
+  const common = { clock, ...(options.rotates && { rotation: { everyMs: MINUTE } }) };
+  function inspect(coatcheck: RequestSession): Partial<View> {
+    const { session, validation } = coatcheck;
+    const token =
+      session && sdk.express.forwardingHeaders(coatcheck)["authorization"]?.slice("Bearer ".length);
+    return { session, validation, token };
+  }
+  if (adapter !== "express-session") {
+    const imported = {
+      ...sdk.express.expressSessionCookie(SECRET),
+      keep: program.oldStore === "full",
+    };
+    const gate = { ...common, cookie: { sameSite }, ...(oldStore && { imported }) };
+    const instance = { adapter, sessions, options: gate, termsOf, inspect };
+    return { listener: (exchange) => servePlain(world, exchange, instance) };
+  }
+  // A release without `SessionStore` takes the old store itself.
+  const { SessionStore } = sdk.replacement as Partial<typeof sdk.replacement>;
+  const store = SessionStore
+    ? new SessionStore(sessions, { ...(oldStore && { oldStore }) })
+    : oldStore;
+  const middleware = sdk.replacement.session(sessions, {
+    ...sharedOptions(program, options),
+    ...common,
+    store,
+    cookie: { maxAge: options.maxAge, secure: true, sameSite },
+    login: (values) => termsOf(userIn(values, userKey)),
+    ...(options.hasSubject && { subject: (values: object) => userIn(values, userKey)?.id }),
+  });
+  return {
+    listener: (exchange) => serveSession(exchange, { middleware, userKey, inspect }),
+    ...(store && { destroy: (sessionID: string) => store.destroy(sessionID) }),
+  };
+}
+
+/** Copies the old store's logins to the authority, as `coatcheck import` does for a plain adapter. */
+export async function importSessions({ world, program, oldStore }: Setting): Promise<void> {
+  for (const [id, record] of await oldStore.records()) {
+    const user = userIn(record, program.userKey);
+    if (user === undefined) continue;
+    const attributes = { user: JSON.stringify(user) };
+    await world.clients[0].importSession(id, {
+      subject: String(user.id),
+      policy: "long",
+      attributes,
+    });
+  }
+}

@@ -1,0 +1,112 @@
+// What the program has done to each login. Nothing here asks the SDK whether a session is live.
+
+import type { LoginDetails } from "@coatcheck/client/express-session";
+
+import type { User } from "./exchange.js";
+import { DAY, MINUTE, type Options } from "./program.js";
+
+/** The policy's `rotation_grace`. */
+export const GRACE_MS = 30_000;
+/** The policy's `touch_interval`: an idle timeout can end a session this much early or late. */
+export const IDLE_PRECISION_MS = MINUTE;
+
+export class Login {
+  readonly user: User;
+  /** What the `login` option returned for it. */
+  terms: LoginDetails | undefined;
+  isElsewhere = false;
+  /** False if the application had no `subject` option, so that the session is anonymous. */
+  hasSubject = true;
+  /** True until it is saved in Coatcheck or moved there. */
+  isPending = true;
+  /** The cause, once the session must be refused. */
+  endedBy: string | undefined;
+  /** Everything that has tried to end it. From the first attempt on, it may be refused. */
+  readonly attempts: string[] = [];
+  /** True if its subject was revoked while its session was anonymous. */
+  isRevokedAnonymously = false;
+  replacedBy: Login | undefined;
+  sessionId: string | undefined;
+  absoluteExpiresAtMs: number | undefined;
+  usedAtMs = Date.now();
+  /** Every idle timeout that it has had. */
+  readonly idleTimeouts = new Set<number>();
+  /** The `Cookie` headers with which it was accepted. */
+  readonly cookies = new Set<string>();
+  token: string | undefined;
+  /** The tokens since the last rotation by a handler, if there was one. */
+  validTokens: Set<string | undefined> | undefined;
+  /** Set while the browser has not been sent the latest token. */
+  undelivered: { readonly sinceMs: number; readonly hasGrace: boolean } | undefined;
+
+  constructor(user: User) {
+    this.user = user;
+  }
+
+  get mayHaveEnded(): boolean {
+    const idleMs = Math.min(...this.idleTimeouts, this.terms?.idleTimeoutMs ?? Infinity);
+    const deadlineMs = Math.min(
+      this.usedAtMs + idleMs - IDLE_PRECISION_MS,
+      this.terms?.notAfterMs ?? Infinity,
+    );
+    return this.attempts.length > 0 || Date.now() >= deadlineMs;
+  }
+
+  get expiredBy(): string | undefined {
+    const idleMs = Math.min(Math.max(...this.idleTimeouts), this.terms?.idleTimeoutMs ?? Infinity);
+    if (Date.now() > (this.terms?.notAfterMs ?? Infinity)) return "its absolute deadline";
+    return Date.now() > this.usedAtMs + idleMs + IDLE_PRECISION_MS ? "its idle timeout" : undefined;
+  }
+
+  end(cause: string): void {
+    if (this.attempts.length === 0) this.attempts.push(cause);
+    this.endedBy ??= cause;
+  }
+
+  /** `maxAge` is undefined on the plain adapters, whose policy has a long timeout. */
+  hadMaxAge(maxAge: number | null | undefined): void {
+    this.idleTimeouts.add(maxAge === undefined ? 400 * DAY : (maxAge ?? DAY));
+  }
+}
+
+export class Ledger {
+  readonly all: Login[] = [];
+  readonly users: { readonly ada: string; readonly numeric: number };
+  /** Every token in the order of issue, with its login if it has one. */
+  readonly tokens = new Map<string, Login | undefined>();
+
+  constructor(users: Ledger["users"]) {
+    this.users = users;
+  }
+
+  find(user: User | undefined): Login | undefined {
+    return user && this.all[user.login];
+  }
+
+  add(id: User["id"]): Login {
+    const login = new Login({ id, login: this.all.length });
+    this.all.push(login);
+    return login;
+  }
+
+  /** Records a token if it is new. The previous one stays valid for a while if `hasGrace`. */
+  sawToken(token: string | undefined, login: Login | undefined, hasGrace: boolean): void {
+    if (token === undefined || this.tokens.has(token)) return;
+    this.tokens.set(token, login);
+    if (login === undefined) return;
+    login.token = token;
+    login.validTokens?.add(token);
+    const earlier = login.undelivered ?? { sinceMs: Date.now(), hasGrace };
+    login.undelivered = { sinceMs: earlier.sinceMs, hasGrace: hasGrace && earlier.hasGrace };
+  }
+}
+
+export function termsFor({ login }: Options): LoginDetails | undefined {
+  return {
+    none: undefined,
+    deadline: { notAfterMs: Date.now() + 15 * MINUTE, aal: 2 },
+    bound: { policy: "bound" },
+    idle: { idleTimeoutMs: 8 * MINUTE },
+    private: { policy: "private", privateAttributes: { refresh: "r" } },
+  }[login];
+}

@@ -1,0 +1,48 @@
+import { RedisStore } from "connect-redis";
+
+import type { Program } from "./program.js";
+import type { World } from "./world.js";
+
+/** Takes a duration off a key's lifetime, because Redis does not follow the injected clock. */
+const AGE = `for _, key in ipairs(KEYS) do
+  redis.call("PEXPIRE", key, redis.call("PTTL", key) - tonumber(ARGV[1]))
+end`;
+
+/** connect-redis on the real Redis, changed to behave like other stores that applications use. */
+export class OldStore extends RedisStore {
+  /** The id of every record that was written. */
+  readonly written = new Set<string>();
+  readonly #redis: World["redis"];
+  readonly #variant: Program["oldStore"];
+
+  constructor(redis: World["redis"], variant: Program["oldStore"]) {
+    super({ client: redis, prefix: "generated:", disableTouch: variant === "disable-touch" });
+    this.#redis = redis;
+    this.#variant = variant;
+    if (variant === "no-touch") Object.assign(this, { touch: undefined });
+  }
+
+  override async get(...[id, done]: Parameters<RedisStore["get"]>): Promise<unknown> {
+    const record: unknown = await super.get(id);
+    // File-based stores report a missing record as an error.
+    const isError = record === null && this.#variant === "enoent";
+    done?.(isError ? Object.assign(new Error("no such file"), { code: "ENOENT" }) : null, record);
+    return record;
+  }
+
+  override async set(...given: Parameters<RedisStore["set"]>): Promise<void> {
+    this.written.add(given[0]);
+    await super.set(...given);
+  }
+
+  async age(ms: number): Promise<void> {
+    const keys = [...this.written].map((id) => this.prefix + id);
+    if (keys.length > 0) await this.#redis.eval(AGE, { keys, arguments: [String(ms)] });
+  }
+
+  async records(): Promise<(readonly [string, Record<string, unknown>])[]> {
+    return await Promise.all(
+      [...this.written].map(async (id) => [id, { ...((await this.get(id)) as object) }] as const),
+    );
+  }
+}

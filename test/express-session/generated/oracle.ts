@@ -1,0 +1,381 @@
+// Checks the three invariants: an ended session is never accepted, no operation extends a deadline
+// or weakens a policy, and only a logout, a revocation or an expiry logs a user out.
+
+import type { Exchange, Observer, User, View } from "./exchange.js";
+import { isNewTokenMissing, isPastGrace, OVERWRITES } from "./exemptions.js";
+import { type Jar, tokenIn } from "./jar.js";
+import { Ledger, type Login, termsFor } from "./ledger.js";
+import type { Operation, Options, Program } from "./program.js";
+
+/** The operations that end the request's session before they call back. */
+const ENDING: readonly Operation["do"][] = ["regenerate", "copy", "destroy", "login", "logout"];
+/** The operations with which a user asks to be logged out. */
+const LOGOUTS: readonly Operation["do"][] = [
+  "regenerate",
+  "destroy",
+  "logout",
+  "unset",
+  "delete-user",
+  "store-destroy",
+];
+const HARMLESS: readonly Operation["do"][] = [
+  "write",
+  "push",
+  "delete",
+  "save",
+  "touch",
+  "max-age",
+];
+
+interface Notes {
+  readonly isReplay: boolean;
+  /** The browser's login and token when it sent the request. */
+  readonly expected: Login | undefined;
+  readonly jarToken: string | undefined;
+  /** The logins that the request has presented or made. */
+  readonly held: Set<Login>;
+  made?: Login;
+  /** The token that this request should fetch again, because its first response is missing. */
+  refetches?: string | undefined;
+  tokensAtResponse?: number;
+}
+
+export class Oracle implements Observer {
+  readonly ledger: Ledger;
+  readonly violations = new Set<string>();
+  readonly exemptions: string[] = [];
+  /** The latest view of a logged-in session, whose id the operator knows. */
+  lastSeen: View | undefined;
+  readonly #program: Program;
+  readonly #jar: Jar;
+  readonly #notes = new Map<Exchange, Notes>();
+  /** For each token, the first token of the chain of requests that led to it. */
+  readonly #origins = new Map<string | undefined, string>();
+  #isOriginal = false;
+  #hasSubject = true;
+  /** The login that the browser should have, and the response that has since changed its token. */
+  #expected: Login | undefined;
+  #overwrittenBy = "";
+
+  constructor(program: Program, jar: Jar, users: Ledger["users"]) {
+    this.ledger = new Ledger(users);
+    this.#program = program;
+    this.#jar = jar;
+  }
+
+  report(violation: string): void {
+    if (!this.#isOriginal) this.violations.add(violation);
+  }
+
+  deployed({ hasSubject }: Options, isOriginal: boolean): void {
+    this.#isOriginal = isOriginal;
+    this.#hasSubject = hasSubject || this.#program.userKey === "passport" || this.#isPlain;
+    for (const login of this.#hasSubject ? this.ledger.all : []) {
+      if (this.#isPlain && !isOriginal && login.token === undefined) {
+        login.isPending = false;
+        login.hadMaxAge(undefined);
+      }
+      if (login.hasSubject || login.isPending) continue;
+      login.attempts.push("a new subject option");
+      if (login.isRevokedAnonymously) login.end("revokeSubject before the subject option");
+    }
+  }
+
+  revokedSubject(id: User["id"]): void {
+    for (const login of this.ledger.all.filter(({ user }) => user.id === id)) {
+      login.attempts.push("revokeSubject");
+      if (login.isPending) continue;
+      if (login.hasSubject) login.end("revokeSubject");
+      else if (this.#hasSubject) login.end("revokeSubject after the subject option was added");
+      else login.isRevokedAnonymously = true;
+    }
+  }
+
+  destroyedInStore({ user, sessionID }: View, hasSucceeded: boolean): void {
+    const login = this.ledger.find(user);
+    if (hasSucceeded) login?.end("store.destroy");
+    else if (login?.mayHaveEnded === false) this.report("store.destroy fails for a live session");
+    // A login without `regenerate` keeps the id.
+    for (const [{ last }, { held }] of this.#notes) {
+      if (last?.sessionID === sessionID)
+        for (const login of held) login.attempts.push("store.destroy");
+    }
+  }
+
+  sent(exchange: Exchange, isBrowser: boolean): void {
+    if ((this.#jar.expiresAtMs ?? Infinity) <= Date.now()) {
+      this.#expected?.attempts.push("the cookie's expiry");
+    }
+    this.#notes.set(exchange, {
+      isReplay: !isBrowser,
+      expected: this.#expected,
+      jarToken: this.#jar.token,
+      held: new Set(),
+    });
+  }
+
+  entered(exchange: Exchange, view: View): void {
+    const notes = this.#notesOf(exchange);
+    const login = this.ledger.find(view.user);
+    const presented = this.ledger.tokens.get(exchange.token ?? "");
+    if (presented !== undefined && isMismatch(presented, exchange)) notes.held.add(presented);
+    if (!notes.isReplay) this.#checkStillLoggedIn(exchange, view);
+    this.ledger.sawToken(view.token, login, true);
+    if (login === undefined) return;
+    if (login.isPending && view.session !== undefined) {
+      login.isPending = false;
+      if (login.terms === undefined) login.hasSubject = this.#hasSubject;
+    }
+    this.#checkAccepted(login, exchange);
+    this.#checkTerms(login, view);
+    notes.held.add(login);
+    login.usedAtMs = Date.now();
+    login.hadMaxAge(view.maxAge);
+    if (notes.isReplay) return;
+    login.cookies.add(exchange.headers.cookie);
+    this.lastSeen = view;
+    if (notes.jarToken === this.#jar.token && notes.expected === this.#expected)
+      this.#expect(login);
+  }
+
+  starting(exchange: Exchange, operation: Operation, view: View): User | undefined {
+    const notes = this.#notesOf(exchange);
+    const current = this.ledger.find(view.user);
+    const id = "user" in operation ? this.ledger.users[operation.user] : undefined;
+    if (operation.do === "assign-user" && !this.#isPlain && current?.user.id === id)
+      return view.user;
+    if (isLogout(operation) || id !== undefined || operation.do === "copy") {
+      // A request that was refused its session can still end it, by its token or its old cookie.
+      for (const login of new Set([...notes.held, notes.expected]))
+        login?.attempts.push(operation.do);
+    }
+    const copied = operation.do === "copy" ? current : undefined;
+    const userId = id ?? copied?.user.id;
+    if (userId === undefined) return undefined;
+    const made = (notes.made = this.ledger.add(userId));
+    made.hasSubject = this.#hasSubject;
+    made.isElsewhere = exchange.step.isElsewhere;
+    if (this.#hasSubject && !this.#isOriginal)
+      made.terms = copied ? copied.terms : termsFor(exchange.options);
+    if (copied?.hasSubject === true && !copied.isPending) {
+      const isRetired = copied.validTokens?.has(view.token) === false;
+      const cause = copied.endedBy ?? (isRetired ? "a rotation" : undefined);
+      if (cause !== undefined) made.end(`${cause}, and copied afterwards`);
+    }
+    return made.user;
+  }
+
+  succeeded(exchange: Exchange, operation: Operation, view: View): void {
+    const { held, made } = this.#notesOf(exchange);
+    const login = this.ledger.find(view.user);
+    const isLogin = operation.do === "login" || (this.#isPlain && operation.do === "assign-user");
+    if (ENDING.includes(operation.do) || isLogin) {
+      for (const earlier of held) {
+        // On a plain adapter, only a logout acts on a token that the request could not use.
+        if (this.#isPlain && isLogin && isMismatch(earlier, exchange)) continue;
+        if (isLogin && earlier.endedBy === undefined) earlier.replacedBy = made;
+        earlier.end(
+          isMismatch(earlier, exchange) ? `${operation.do} from another address` : operation.do,
+        );
+      }
+    }
+    if (operation.do === "store-destroy" && exchange.first?.sessionID === view.sessionID) {
+      this.ledger.find(exchange.first?.user)?.end("req.sessionStore.destroy");
+    }
+    if (login !== undefined) {
+      held.add(login);
+      login.hadMaxAge(view.maxAge);
+      if (isLogin && !this.#isOriginal) login.isPending = false;
+      if (operation.do === "rotate" && !login.isPending) login.validTokens = new Set();
+    }
+    // On an anonymous session, another user's login is only a write, which `reload` can reveal.
+    if (!this.#isOriginal) this.ledger.sawToken(view.token, login, false);
+  }
+
+  responded(exchange: Exchange): void {
+    const notes = this.#notesOf(exchange);
+    const { last, failure, reply, options } = exchange;
+    const login = this.ledger.find(last?.user);
+    if (exchange.isStuck) this.report(`the response is stuck (${exchange.step.respond})`);
+    const token = tokenIn(reply?.cookies ?? []);
+    this.ledger.sawToken(token, last?.data === undefined ? notes.made : login, false);
+    if (token !== undefined && !this.#origins.has(token)) {
+      const { session, token: loaded = token } = exchange.first ?? {};
+      const origin = session && (this.#origins.get(exchange.token) ?? this.#origins.get(loaded));
+      this.#origins.set(token, origin ?? loaded);
+    }
+    notes.tokensAtResponse = this.ledger.tokens.size;
+    if (failure !== undefined) this.#checkRefusal(exchange);
+    if (failure !== undefined || last === undefined || this.#isOriginal) return;
+    if (login !== undefined && login === notes.made) {
+      if (login.isPending) login.usedAtMs = Date.now();
+      login.isPending = false;
+    }
+    for (const held of notes.held) {
+      if (isMismatch(held, exchange)) continue;
+      if (last.data === undefined) {
+        if (options.unset === "destroy") held.end("unset");
+      } else if (last.maxAge === 0) held.end("a maxAge of 0");
+      else if (held !== login && held.hasSubject && !this.#isPlain)
+        held.end("a change of the user");
+    }
+  }
+
+  /** Gives a response to the browser. */
+  deliver(exchange: Exchange): void {
+    const notes = this.#notesOf(exchange);
+    const cookies = exchange.reply?.cookies ?? [];
+    const token = tokenIn(cookies);
+    const before = this.#jar.token;
+    this.#jar.store(cookies, exchange.step.context);
+    for (const offered of [token, notes.refetches]) {
+      const login = this.ledger.tokens.get(offered ?? "");
+      // A handler's rotation in a request that cannot set the cookie is like a lost response.
+      const isDropped = exchange.did("rotate") && this.#jar.token !== offered;
+      if (login !== undefined && login.token === offered && !isDropped)
+        login.undelivered = undefined;
+    }
+    const after = this.#jar.token;
+    const owner = this.ledger.tokens.get(after ?? "");
+    if (this.#isOriginal) this.#expect(notes.made);
+    if (after === before) return;
+    if (owner !== undefined && owner === notes.made) this.#expect(owner);
+    else if (exchange.performed.some(isLogout)) this.#expect(undefined);
+    else if (this.#expected !== undefined && after !== this.#expected.token) {
+      const overwrite = {
+        exchange,
+        isOvertaken:
+          [...this.ledger.tokens.keys()].indexOf(before ?? "") >= (notes.tokensAtResponse ?? 0),
+        isAnonymous: after !== undefined && owner === undefined,
+        renewsUnrelated:
+          after !== undefined &&
+          after === exchange.token &&
+          this.#origins.get(after) !== this.#origins.get(before),
+        isSentBeforeLogin: notes.jarToken !== before,
+        hasMovedCookie:
+          exchange.token === undefined &&
+          exchange.headers.cookie.includes("=s%3A") &&
+          this.#expected === this.ledger.all[0] &&
+          this.#program.firstUser !== undefined,
+      };
+      const [exemption] =
+        Object.entries(OVERWRITES).find(([, applies]) => applies(overwrite)) ?? [];
+      const effect =
+        after === undefined
+          ? "cleared the cookie"
+          : `set ${owner ? "a replaced" : "an anonymous"} token`;
+      const cause = outcomeOf(exchange.first);
+      this.#overwrittenBy = ` after a response (${cause}, ${exchange.step.context}) ${effect}`;
+      if (exemption !== undefined) this.#exempt(exemption);
+    }
+  }
+
+  get #isPlain(): boolean {
+    return this.#program.adapter !== "express-session";
+  }
+
+  #notesOf(exchange: Exchange): Notes {
+    const notes = this.#notes.get(exchange);
+    if (notes === undefined) throw new Error("The request was not sent");
+    return notes;
+  }
+
+  #expect(login: Login | undefined): void {
+    if (login !== this.#expected) this.#overwrittenBy = "";
+    this.#expected = login;
+  }
+
+  #exempt(name: string): void {
+    this.exemptions.push(name);
+    this.#expected?.attempts.push(name);
+    this.#expect(undefined);
+  }
+
+  #checkAccepted(login: Login, exchange: Exchange): void {
+    const isRetired = login.validTokens?.has(exchange.token) === false;
+    const cause = login.endedBy ?? login.expiredBy ?? (isRetired ? "a rotation" : undefined);
+    if (cause !== undefined) this.report(`1: a session is accepted that was ended by ${cause}`);
+    if (isMismatch(login, exchange))
+      this.report("2: a bound session is accepted from another address");
+  }
+
+  #checkTerms(login: Login, { session }: View): void {
+    if (session === undefined) return;
+    const {
+      notAfterMs = Infinity,
+      idleTimeoutMs = Infinity,
+      policy = session.policy,
+      aal = 0,
+    } = login.terms ?? {};
+    login.sessionId = session.sessionId;
+    login.absoluteExpiresAtMs ??= session.absoluteExpiresAtMs;
+    const { absoluteExpiresAtMs, idleExpiresAtMs = Infinity } = session;
+    if (absoluteExpiresAtMs > notAfterMs) this.report("2: the deadline that login set is extended");
+    else if (absoluteExpiresAtMs > login.absoluteExpiresAtMs)
+      this.report("2: an absolute deadline is extended");
+    if (idleExpiresAtMs > Date.now() + idleTimeoutMs)
+      this.report("2: the idle timeout that login set is extended");
+    if (session.policy !== policy || session.aal < aal)
+      this.report("2: the policy that login set is replaced");
+  }
+
+  #checkStillLoggedIn(exchange: Exchange, view: View): void {
+    const notes = this.#notesOf(exchange);
+    const login = this.#expected;
+    if (login === undefined || login.mayHaveEnded) return;
+    if (isNewTokenMissing(login)) {
+      // After the grace period, the authority may take the old token for a stolen one.
+      if (login.undelivered && isPastGrace(login.undelivered))
+        this.#exempt("the response with a new token is lost");
+      return;
+    }
+    const isCurrent = notes.expected === login && notes.jarToken === this.#jar.token;
+    const isWithheld = exchange.token === undefined && exchange.step.context !== "same-origin";
+    if (!isCurrent || isWithheld || isMismatch(login, exchange)) return;
+    if (exchange.options.rotates && login.undelivered) notes.refetches = login.token;
+    if (view.user !== undefined) return;
+    this.report(`3: a user is logged out (${outcomeOf(view)})${this.#overwrittenBy}`);
+    this.#expect(undefined);
+  }
+
+  /** A request is refused only if something has ended its session or replaced its token. */
+  #checkRefusal(exchange: Exchange): void {
+    const { first, performed, failure } = exchange;
+    const login = this.ledger.find(first?.user);
+    const error = String(failure).slice(0, 60);
+    if (failure instanceof TypeError) this.report(`a handler fails: ${error}`);
+    if (login === undefined) return;
+    const mayRotate = login.validTokens !== undefined || exchange.options.rotates;
+    if (mayRotate && login.token !== first?.token) return;
+    if (!login.mayHaveEnded && performed.every((operation) => HARMLESS.includes(operation.do))) {
+      this.report(`3: a write to a live session is refused: ${error}`);
+    }
+    const sibling = login.replacedBy;
+    const { made } = this.#notesOf(exchange);
+    const isOnlyLogins =
+      login.attempts.every((attempt) => attempt === "login") && performed.length === 1;
+    const isSameUser = sibling?.user.id === login.user.id && made?.user.id === login.user.id;
+    if (
+      isOnlyLogins &&
+      isSameUser &&
+      sibling !== made &&
+      !sibling.mayHaveEnded &&
+      exchange.did("login")
+    ) {
+      this.report("3: a login is refused because a sibling logged the same user in");
+    }
+  }
+}
+
+function isLogout(operation: Operation): boolean {
+  return LOGOUTS.includes(operation.do) || (operation.do === "max-age" && operation.ms === 0);
+}
+
+function isMismatch({ terms, isElsewhere }: Login, { step }: Exchange): boolean {
+  return terms?.policy === "bound" && isElsewhere !== step.isElsewhere;
+}
+
+function outcomeOf({ validation }: Partial<View> = {}): string {
+  if (validation?.kind !== "invalid") return validation?.kind ?? "refused";
+  return [validation.outcome, validation.ended?.reason].filter(Boolean).join(": ");
+}

@@ -1,0 +1,169 @@
+// A program is what one browser, one operator and the network do to one application.
+
+import fc from "fast-check";
+
+export const SECOND = 1_000;
+export const MINUTE = 60 * SECOND;
+export const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
+
+/** Draws a value. A higher weight makes it more frequent. */
+function weighted<const Value>(...choices: (readonly [number, Value])[]): fc.Arbitrary<Value> {
+  const values = choices.flatMap(([weight, value]) => Array<Value>(weight).fill(value));
+  return fc.constantFrom(...values);
+}
+
+function oneIn(count: number): fc.Arbitrary<boolean> {
+  return weighted([count - 1, false], [1, true]);
+}
+
+function record<const Shape>(shape: { [Key in keyof Shape]: fc.Arbitrary<Shape[Key]> }) {
+  return fc.record<Shape>(shape, { noNullPrototype: true });
+}
+
+function kind<const Kind extends string, const Shape extends object>(
+  weight: number,
+  name: Kind,
+  shape: { [Key in keyof Shape]: fc.Arbitrary<Shape[Key]> },
+) {
+  return { weight, arbitrary: record<Shape>(shape).map((rest) => ({ do: name, ...rest })) };
+}
+
+const key = fc.constantFrom("cart", "theme");
+/** The second user's id is a number. */
+const user = weighted([3, "ada"], [1, "numeric"]);
+
+const operation = fc.oneof(
+  kind(10, "write", {
+    key,
+    value: fc.constantFrom<unknown>(1, "dark", "12", "", null, { items: [1] }, "\ud800", false),
+  }),
+  kind(2, "push", {}),
+  kind(2, "delete", { key }),
+  kind(3, "save", { waits: weighted([3, true], [1, false]) }),
+  kind(2, "reload", {}),
+  kind(1, "touch", {}),
+  kind(1, "regenerate", {}),
+  // Regenerates the session and copies all its data, including the user.
+  kind(2, "copy", {}),
+  kind(2, "destroy", {}),
+  kind(1, "unset", {}),
+  kind(6, "login", { user, keepsData: oneIn(3) }),
+  kind(2, "logout", { keepsData: oneIn(3) }),
+  // These two change the user without `regenerate`.
+  kind(2, "assign-user", { user }),
+  kind(1, "delete-user", {}),
+  kind(3, "rotate", { trigger: fc.constantFrom("privilege-change", "credential-change") }),
+  kind(4, "max-age", {
+    ms: weighted([4, 30 * DAY], [2, 2 * HOUR], [2, 10 * MINUTE], [1, null], [1, 0]),
+    asDate: oneIn(4),
+  }),
+  kind(1, "store-get", {}),
+  kind(1, "store-destroy", {}),
+);
+
+const request = {
+  instance: fc.constantFrom(0, 1),
+  context: weighted(
+    [16, "same-origin"],
+    [1, "cross-site-link"],
+    [1, "cross-site-post"],
+    [1, "cross-site-image"],
+    [1, "plain-http"],
+  ),
+  isElsewhere: oneIn(12),
+  operations: fc.array(operation, { maxLength: 2 }),
+  respond: weighted(
+    [6, "json"],
+    ...(["end", "redirect", "write-head", "chunks", "pipe", "flush", "no-content"] as const).map(
+      (way) => [1, way] as const,
+    ),
+    [1, "error"],
+  ),
+  afterwards: weighted([12, "nothing"], [1, "throw"], [1, "end"], [1, "write"], [1, "header"]),
+};
+
+/** The places at which a request waits for a `resume` step. */
+const GATES = ["arrival", "handler", "response", "delivery"] as const;
+const gates = fc.subarray<Gate>([...GATES], {
+  maxLength: 2,
+});
+
+const options = record({
+  rolling: oneIn(3),
+  saveUninitialized: oneIn(4),
+  maxAge: weighted([1, null], [2, HOUR], [2, 10 * MINUTE]),
+  unset: fc.constantFrom("keep", "destroy"),
+  hasSubject: fc.boolean(),
+  rotates: oneIn(3),
+  login: weighted([6, "none"], [2, "deadline"], [2, "bound"], [1, "idle"], [1, "private"]),
+});
+
+const sequentialSteps = [
+  kind(20, "request", { ...request, gates: fc.constant<Gate[]>([]), isLost: fc.constant(false) }),
+  kind(7, "wait", {
+    ms: weighted([1, SECOND], [1, 11 * SECOND], [4, 70 * SECOND], [4, 6 * MINUTE], [1, 3 * HOUR]),
+  }),
+  // The user keeps the session busy for longer than the shortest `maxAge`.
+  kind(1, "browse", { writes: fc.boolean() }),
+  kind(1, "deploy", { options }),
+  kind(1, "revoke-subject", { user }),
+  kind(1, "store-destroy", { instance: request.instance }),
+] as const;
+
+const overlappingStep = fc.oneof(
+  ...sequentialSteps,
+  kind(14, "request", { ...request, gates, isLost: oneIn(8) }),
+  // A page sends the same request several times, and all load the session before any changes it.
+  kind(2, "burst", { operation, count: fc.integer({ min: 2, max: 4 }) }),
+  kind(12, "resume", { pick: fc.nat(3) }),
+);
+
+type Drawn<Arbitrary> = Arbitrary extends fc.Arbitrary<infer Value> ? Value : never;
+export type Operation = Drawn<typeof operation>;
+export type Options = Drawn<typeof options>;
+export type Step = Drawn<typeof overlappingStep>;
+export type RequestStep = Extract<Step, { do: "request" }>;
+export type Gate = (typeof GATES)[number];
+export type Adapter = "express-session" | "express" | "fastify" | "fetch";
+export type Program = Drawn<ReturnType<typeof programs>>;
+
+export function programs(adapter: Adapter, schedule: "sequential" | "overlapping") {
+  const step: fc.Arbitrary<Step> =
+    schedule === "sequential" ? fc.oneof(...sequentialSteps) : overlappingStep;
+  return record({
+    steps: fc.array(step, { maxLength: 16 }),
+    adapter: fc.constant(adapter),
+    /** If there is an old store, the program starts on express-session, and deploys `options`. */
+    oldStore: weighted(
+      [6, "none"],
+      [2, "full"],
+      [1, "no-touch"],
+      [1, "disable-touch"],
+      [1, "enoent"],
+    ),
+    /** The key of `req.session` that holds the user. Only Passport's needs no `subject` option. */
+    userKey: weighted([2, "passport"], [1, "account"]),
+    name: weighted([30, "connect.sid"], [9, "shop"], [1, "n".repeat(80)]),
+    sameSite: weighted([4, "lax"], [1, "strict"], [1, "none"]),
+    options,
+    /** The user who logs in before the steps, and before the move if there is one. */
+    firstUser: weighted([1, undefined], [4, "ada"], [1, "numeric"]),
+  });
+}
+
+/** A request that only reads the session, apart from the given changes. */
+export function visit(changes: Partial<RequestStep> = {}): RequestStep {
+  return {
+    do: "request",
+    instance: 0,
+    context: "same-origin",
+    isElsewhere: false,
+    operations: [],
+    respond: "json",
+    afterwards: "nothing",
+    gates: [],
+    isLost: false,
+    ...changes,
+  };
+}
