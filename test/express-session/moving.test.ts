@@ -33,15 +33,16 @@ it("keeps the lifetime, and the old record alive", async () => {
     stored,
   } = await openBoth({ cookie: { maxAge: 7 * DAY_MS } });
   const { id } = await visitor.logIn(7);
-  await at(current);
   const touch = vi.spyOn(store, "touch");
 
+  await at(current);
   await at(current);
 
   const { idleExpiresAtMs = 0, lastSeenAtMs } = await stored();
   expect(Math.round((idleExpiresAtMs - lastSeenAtMs) / DAY_MS)).toBe(7);
   expect(Math.round((visitor.cookie("__Host-session")?.TTL() ?? 0) / DAY_MS)).toBe(7);
   expect(touch.mock.calls.map(([touched, { cookie }]) => [touched, cookie.maxAge])).toEqual([
+    [id, 7 * DAY_MS],
     [id, 7 * DAY_MS],
   ]);
 });

@@ -81,10 +81,13 @@ export class SessionLoader {
       .split(";")
       .filter((pair) => this.#options.exactName === true || !pair.trimStart().startsWith(hidden))
       .join(";");
-    return await this.#open({
+    const moved = await this.#open({
       ...gateRequest,
       header: (name) => (name === "cookie" ? cookie : described.header(name)),
     });
+    // The new session's idle timeout starts now, and the old record must not expire before it.
+    await this.#old.follow(moved.state);
+    return moved;
   }
 
   async #open(request: GateRequest<Request>): Promise<Loaded> {

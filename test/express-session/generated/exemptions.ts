@@ -35,6 +35,12 @@ export const OVERWRITES: Readonly<Record<string, (overwrite: Overwrite) => boole
     renewsUnrelated,
   }) => renewsUnrelated,
 
+  "a request with an ended token arrives after a new login, and is refused": ({
+    exchange,
+    isSentBeforeLogin,
+  }) =>
+    isSentBeforeLogin && exchange.step.gates.includes("arrival") && exchange.reply?.status === 401,
+
   "a request without a usable cookie stores data": ({ exchange, isAnonymous, hasMovedCookie }) =>
     isAnonymous &&
     !hasMovedCookie &&
