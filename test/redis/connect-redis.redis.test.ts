@@ -130,6 +130,7 @@ it("moves the users of connect-redis by the guide: every adapter exchanges a coo
       is: `200 ${name}`,
       cookies: [],
     });
-    expect((await thief.get("user")).is).toBe("401 revoked");
+    const headers = { "x-forwarded-proto": "https" };
+    expect((await thief.get("user", { headers })).is).toBe("401 revoked");
   }
 });

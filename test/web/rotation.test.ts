@@ -91,3 +91,14 @@ describe("periodic rotation", () => {
     expect((await browser.get("user")).cookies).toHaveLength(1);
   });
 });
+
+it("counts a request that replaces the token as activity", async () => {
+  const { browser, clock } = await openSite(onNode);
+  await browser.logIn();
+  clock.shiftMs = 20 * 60_000;
+  await browser.post((coatcheck) => coatcheck.rotate({ trigger: "privilege-change" }));
+
+  clock.shiftMs = 40 * 60_000;
+
+  expect((await browser.get("user")).is).toBe("200 ada");
+});

@@ -172,7 +172,10 @@ export class SessionActions<Native> implements RequestSession {
         ...options,
       });
       if (rotation.kind === "invalid") throw this.#state.refuse(rotation);
-      return this.#adopt(rotation, "shared");
+      const issued = this.#adopt(rotation, "shared");
+      // The report of this request's activity may still be pending, and names the replaced token.
+      await sessions.validate(issued.token);
+      return issued;
     });
   }
 

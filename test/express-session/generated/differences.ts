@@ -57,9 +57,17 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
       !original.options.saveUninitialized &&
       Object.keys(original.last?.data ?? {}).length === 0,
   },
+  "a lifetime of zero does not delete a cookie that the request lacked": {
+    applies: ({ replaced: { first, last } }) => first?.session === undefined && last?.maxAge === 0,
+  },
+  "store.get returns null if the old store reports ENOENT": {
+    applies: ({ program, replaced }) => program.oldStore === "enoent" && replaced.did("store-get"),
+  },
   "a change after res.end is saved if the response is still held": {
     applies: ({ replaced: { step } }) =>
-      step.afterwards === "write" && step.respond === "write-head",
+      step.afterwards === "write" &&
+      (step.respond === "write-head" ||
+        step.operations.some((each) => "waits" in each && !each.waits)),
   },
   "a change of maxAge alone is saved": {
     applies: ({ original: { first, last } }) =>
