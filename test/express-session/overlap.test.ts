@@ -62,6 +62,21 @@ describe("a token that has been replaced", () => {
     expect(visitor.token).not.toBe(token);
   });
 
+  it("is not taken for stolen if a slow request rotates it", async () => {
+    const { clock, visitor, overlap } = await openSlow({}, (request) =>
+      request.coatcheck.rotate({ trigger: "privilege-change" }),
+    );
+    await visitor.logIn(7);
+
+    const response = await overlap(async () => {
+      await visitor.open("/rotate");
+      clock.shiftMs = 61_000;
+    });
+
+    expect(response).toEqual([401, []]);
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
+  });
+
   it("neither starts a session nor ends the current one through regenerate", async () => {
     const { visitor, sessions, overlap } = await openSlow({}, renew);
     await visitor.logIn(7);

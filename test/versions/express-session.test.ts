@@ -67,7 +67,6 @@ it("shares sessions with an older application instance", async () => {
   for (const first of [old, current]) {
     const visitor = new Visitor([first.server]);
     const { id } = await visitor.logIn(7);
-    const { token } = visitor;
     visitor.instances = [current.server];
     await visitor.open("/remember");
     visitor.instances = [old.server, current.server];
@@ -77,8 +76,9 @@ it("shares sessions with an older application instance", async () => {
       cart: "coat",
       user: { id: 7 },
     });
-    expect([visitor.token, (await current.stored(visitor)).idleMs]).toEqual([token, 2 * HOUR_MS]);
-    const outcome = await store.destroy(id).then(() => "ended", String);
-    expect(outcome).toMatch(first === old ? /Cannot be sure/ : /^ended$/);
+    expect((await current.stored(visitor)).idleMs).toBe(2 * HOUR_MS);
   }
+
+  const { id } = await new Visitor([old.server]).logIn(8);
+  await expect(store.destroy(id)).rejects.toThrow("Cannot be sure");
 });

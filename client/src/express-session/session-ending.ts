@@ -97,9 +97,9 @@ export class SessionEnding {
     const isLogin = reason === "replaced" && session.subject !== "";
     const hint = isLogin && { versionHint: Number.MAX_SAFE_INTEGER };
     const checked = await sessions.validate(token, { touch: false, ...hint });
-    if (checked.kind === "invalid" && checked.outcome === "rotated" && reason === "replaced")
-      return false;
-    if (checked.kind === "unavailable" && isLogin) throw this.#state.refuse(checked);
+    const isRetired = checked.kind === "invalid" && checked.outcome === "rotated" && !checked.ended;
+    // A retired token must not end the session that the browser has continued with a newer one.
+    if (isLogin && (isRetired || checked.kind === "unavailable")) throw this.#state.refuse(checked);
     const why = { reason, initiatingEntity: "user" } as const;
     const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, why));
     return checked.kind !== "invalid" && found && !alreadyRevoked;

@@ -135,9 +135,13 @@ export class StoredSession {
     changes.set.set("cookie", JSON.stringify({ ...settings, maxAge: draft.maxAge, maxIdleMs }));
     try {
       const updated = await this.#actions.updateWithResult({ ...changes, idleTimeoutMs });
-      if (updated.idleTimeoutMs !== undefined) await this.#old.follow(this.#state);
-      else if (this.#needsNewSession(updated.session, idleTimeoutMs))
+      // An older SDK gives a session its first timeout as the ceiling, and records no login limits.
+      const isFixed =
+        updated.idleTimeoutMs === undefined ||
+        (settings.hasOwnPolicy === undefined && session.maxIdleTimeoutMs === settings.idleMs);
+      if (isFixed && this.#needsNewSession(updated.session, idleTimeoutMs))
         await this.#continue(draft, updated.session);
+      else await this.#old.follow(this.#state);
     } catch (error) {
       const isRefused = error instanceof SessionRefusal && error.status === 401;
       this.#isRedundant =
@@ -149,7 +153,7 @@ export class StoredSession {
   }
 
   /**
-   * An older authority cannot change an idle timeout. A new session disturbs concurrent requests, so
+   * Whether a timeout that cannot change needs a new session. That disturbs concurrent requests, so
    * it shortens a timeout only before the token has been sent.
    */
   #needsNewSession(session: Session, wantedMs: number): boolean {

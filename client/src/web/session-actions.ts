@@ -167,6 +167,8 @@ export class SessionActions<Native> implements RequestSession {
     return await this.#change(async ({ sessions, token = "", parts }) => {
       this.#validSession();
       this.#expectNoResponse();
+      // If the token was replaced during a slow request, the authority would take it for stolen.
+      await this.#validateAgain();
       const rotation = await sessions.rotate(token, {
         ...(options.trigger === "reauthentication" && { authenticatedAtMs: parts.clock.wallMs() }),
         ...options,

@@ -26,6 +26,8 @@ export class Login {
   /** True if its subject was revoked while its session was anonymous. */
   isRevokedAnonymously = false;
   replacedBy: Login | undefined;
+  /** The logins whose sessions it has replaced, directly or not. */
+  predecessors: readonly Login[] = [];
   sessionId: string | undefined;
   absoluteExpiresAtMs: number | undefined;
   usedAtMs = Date.now();

@@ -118,7 +118,9 @@ export class Oracle implements Observer {
     const notes = this.#notesOf(exchange);
     const login = this.ledger.find(view.user);
     const presented = this.ledger.tokens.get(exchange.token ?? "");
-    if (presented !== undefined && isMismatch(presented, exchange)) notes.held.add(presented);
+    // Only a current token ends its session from another address.
+    if (presented && isMismatch(presented, exchange) && outcomeOf(view) !== "rotated")
+      notes.held.add(presented);
     if (!notes.isReplay) this.#checkStillLoggedIn(exchange, view);
     this.ledger.sawToken(view.token, login, true);
     if (login === undefined) return;
@@ -153,6 +155,7 @@ export class Oracle implements Observer {
     const userId = id ?? copied?.user.id;
     if (userId === undefined) return undefined;
     const made = (notes.made = this.ledger.add(userId));
+    made.predecessors = [...notes.held].flatMap((held) => [held, ...held.predecessors]);
     made.hasSubject = this.#hasSubject;
     made.isElsewhere = exchange.step.isElsewhere;
     if (this.#hasSubject && !this.#isOriginal)
@@ -179,6 +182,7 @@ export class Oracle implements Observer {
         );
       }
     }
+    this.#logOutSuccessors(exchange);
     if (operation.do === "store-destroy" && exchange.first?.sessionID === view.sessionID) {
       this.ledger.find(exchange.first?.user)?.end("req.sessionStore.destroy");
     }
@@ -196,6 +200,7 @@ export class Oracle implements Observer {
     const notes = this.#notesOf(exchange);
     const { last, failure, reply, options } = exchange;
     const login = this.ledger.find(last?.user);
+    this.#logOutSuccessors(exchange);
     if (exchange.isStuck) this.report(`the response is stuck (${exchange.step.respond})`);
     const token = tokenIn(reply?.cookies ?? []);
     this.ledger.sawToken(token, last?.data === undefined ? notes.made : login, false);
@@ -278,6 +283,16 @@ export class Oracle implements Observer {
     const notes = this.#notes.get(exchange);
     if (notes === undefined) throw new Error("The request was not sent");
     return notes;
+  }
+
+  /** A logout also applies to the session with which a concurrent request has replaced its own. */
+  #logOutSuccessors(exchange: Exchange): void {
+    if (this.#isPlain || !exchange.performed.some(isLogout)) return;
+    const { held, made } = this.#notesOf(exchange);
+    for (const login of this.ledger.all) {
+      if (login !== made && login.predecessors.some((earlier) => held.has(earlier)))
+        login.attempts.push("a concurrent logout");
+    }
   }
 
   #expect(login: Login | undefined): void {
