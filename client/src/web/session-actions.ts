@@ -174,9 +174,10 @@ export class SessionActions<Native> implements RequestSession {
         ...options,
       });
       if (rotation.kind === "invalid") throw this.#state.refuse(rotation);
-      const issued = this.#adopt(rotation, "shared");
       // The report of this request's activity may still be pending, and names the replaced token.
-      await sessions.validate(issued.token);
+      const touched = sessions.validate(rotation.token);
+      const issued = this.#adopt(rotation, "shared");
+      await touched;
       return issued;
     });
   }

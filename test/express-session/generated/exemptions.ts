@@ -48,12 +48,15 @@ export const OVERWRITES: Readonly<Record<string, (overwrite: Overwrite) => boole
     (exchange.did("write", "push", "delete", "save", "copy", "max-age") ||
       exchange.step.afterwards === "write"),
 
-  "a request regenerates an anonymous session while another logs in": ({
+  "a request regenerates or rotates an anonymous session while another logs in": ({
     exchange,
     isAnonymous,
     isSentBeforeLogin,
   }) =>
-    isAnonymous && isSentBeforeLogin && exchange.did("copy") && exchange.first?.user === undefined,
+    isAnonymous &&
+    isSentBeforeLogin &&
+    exchange.did("copy", "rotate") &&
+    exchange.first?.user === undefined,
 
   "saveUninitialized applies to a request that was sent before the login": ({
     exchange,

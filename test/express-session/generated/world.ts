@@ -87,7 +87,9 @@ export async function openWorld() {
   async function propagate(): Promise<void> {
     const { heads } = authority.stats();
     function isBehind(client: SessionClient): boolean {
-      const { partitions } = client.status();
+      const { partitions, inFlight } = client.status();
+      // After an event, a client validates the tokens that it follows again.
+      if (inFlight > 0) return true;
       return heads.some(
         (head) => (partitions[head.partition]?.applied?.sequence ?? 0) < head.sequence,
       );
