@@ -1,6 +1,7 @@
 // Chromium decides which cookies a request carries after a move from express-session.
 
 import { once } from "node:events";
+import type { RequestListener } from "node:http";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 
@@ -23,15 +24,18 @@ it("keeps a moved session through plain-HTTP visits and a cross-site POST", asyn
     });
   });
   let running = old;
-  const tls = createServer(new TestCa().issue({ names: "DNS:shop.test" }), (...given) =>
-    running.emit("request", ...given),
-  );
+  const route: RequestListener = (request, response) => {
+    // A navigation can cancel the request for the icon, whose response could carry the new token.
+    if (request.url === "/favicon.ico") response.end();
+    else running.emit("request", request, response);
+  };
+  const tls = createServer(new TestCa().issue({ names: "DNS:shop.test" }), route);
   await once(tls.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => {
     tls.close().closeAllConnections();
   });
   const https = `https://shop.test:${(tls.address() as AddressInfo).port}`;
-  const http = `http://shop.test:${await serve((...given) => running.emit("request", ...given))}`;
+  const http = `http://shop.test:${await serve(route)}`;
   const provider = await serve((_request, response) => {
     response.setHeader("content-type", "text/html");
     response.end(`<form method="post" action="${https}/who"><button>Go</button></form>`);
