@@ -101,6 +101,22 @@ it("keeps each limit that a repeated call of login does not return", async () =>
   expect(Math.round((first.notAfterMs - absoluteExpiresAtMs) / 1_000)).toBeLessThan(3);
 });
 
+it("keeps the deadline of the login's policy, even if login later returns undefined for it", async () => {
+  const { clock, visitor, stored } = await openWith({
+    login: (_values, { path }) =>
+      ({ policy: path === "/login" ? "remember-me" : undefined }) as object,
+  });
+  await visitor.logIn(7);
+  const before = await stored();
+
+  clock.shiftMs = HOUR_MS / 2;
+  await visitor.open("/renew");
+
+  const { policy, absoluteExpiresAtMs } = await stored();
+  expect(policy).toBe("remember-me");
+  expect(absoluteExpiresAtMs).toBeLessThanOrEqual(before.absoluteExpiresAtMs);
+});
+
 it("gives a new login a new deadline", async () => {
   const { clock, visitor, stored } = await openWith(atLogin({ absoluteTimeoutMs: HOUR_MS }));
   await visitor.logIn(7);

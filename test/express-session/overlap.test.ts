@@ -77,6 +77,33 @@ describe("a token that has been replaced", () => {
     expect(await visitor.open()).toMatchObject({ user: { id: 7 } });
   });
 
+  it("starts no anonymous session after a later rotation either, and can always log out", async () => {
+    const options = { saveUninitialized: true };
+    const { clock, visitor, stored } = await openShop(options, (app) => {
+      app.get(
+        "/rotate",
+        changing((request) => request.coatcheck.rotate({ trigger: "privilege-change" })),
+      );
+      app.get(
+        "/end",
+        changing((request) => call(request, "destroy")),
+      );
+    });
+    visitor.instances = visitor.instances.slice(0, 1);
+    await visitor.logIn(7);
+    let late = visitor;
+
+    for (let round = 0; round < 2; round++) {
+      late = visitor.copy();
+      await visitor.open("/rotate");
+      expect((await late.send("/")).headers.getSetCookie()).toEqual([]);
+      clock.shiftMs += 10_001;
+    }
+
+    await late.send("/end");
+    expect(await stored()).toMatchObject({ ended: { reason: "user-logout" } });
+  });
+
   it("neither starts a session nor ends the current one through regenerate", async () => {
     const { visitor, sessions, overlap } = await openSlow({}, renew);
     await visitor.logIn(7);

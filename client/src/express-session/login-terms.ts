@@ -49,13 +49,15 @@ export function inherit(
   previous: Session,
   options: SessionOptions,
 ): LoginDetails {
-  const { hasOwnPolicy, notAfterMs } = limitsOf(previous, options);
+  const limits = limitsOf(previous, options);
+  const keepsPolicy = limits.hasOwnPolicy && details.policy === undefined;
+  const notAfterMs = limits.notAfterMs ?? (keepsPolicy ? previous.absoluteExpiresAtMs : undefined);
   const { provider } = previous;
   const maxIdleTimeoutMs = maxIdleMsOf(previous);
   const hasDeadline = (details.notAfterMs ?? details.absoluteTimeoutMs) !== undefined;
   return {
     ...(provider && { provider }),
-    ...(hasOwnPolicy && details.policy === undefined && policyOf(previous)),
+    ...(keepsPolicy && policyOf(previous)),
     ...(notAfterMs !== undefined && !hasDeadline && { notAfterMs }),
     ...(details.idleTimeoutMs === undefined && { maxIdleTimeoutMs }),
     ...details,

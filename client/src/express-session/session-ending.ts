@@ -39,7 +39,9 @@ export class SessionEnding {
     const isLogout = reason === "user-logout";
     const why = { reason, initiatingEntity: "user" } as const;
     // Only a logout may use a replaced token, whose session a concurrent request has just renewed.
-    const token = isLogout && hasOutcome(state, "rotated") ? state.token : this.#mismatched;
+    // The loader reports such a token as missing once the browser seems to have no newer one.
+    const isReplaced = hasOutcome(state, "rotated") || hasOutcome(state, "no-token");
+    const token = (isLogout && isReplaced ? state.token : undefined) ?? this.#mismatched;
     if (token !== undefined) await orUnavailable(sessions.revoke({ token }, why));
     this.#mismatched = undefined;
     const wasHidden = isLogout && (await this.endHidden());

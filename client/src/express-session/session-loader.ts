@@ -4,7 +4,7 @@ import type { Request } from "express";
 
 import { BoundedMap } from "../base/bounded-map.js";
 import type { Session } from "../base/session.js";
-import { sessionIdOf } from "../base/token.js";
+import { tokenDigest } from "../base/token.js";
 import type { SessionClient } from "../session-client.js";
 import type { GateOptions } from "../web/gate-options.js";
 import type { GateRequest } from "../web/gate-parts.js";
@@ -41,7 +41,7 @@ export class SessionLoader {
   readonly #plainCookies: SessionCookies | undefined;
   readonly #directory: SessionDirectory;
   readonly #old: OldSessions;
-  /** When each session's replaced token was first presented to this process. */
+  /** When each replaced token was first presented to this process. */
   readonly #replacedAtMs = new BoundedMap<string, number>(REPLACED_MAX, () => undefined);
   /** The cached sessions whose data agrees with their subject. */
   readonly #checked = new WeakSet<Session>();
@@ -123,10 +123,10 @@ export class SessionLoader {
   #forgetIfStranded(state: VisitState<Request>): void {
     const { validation, token = "", parts } = state;
     if (validation.kind !== "invalid" || validation.outcome !== "rotated") return;
-    const sessionId = sessionIdOf(token) ?? "";
+    const digest = tokenDigest(token);
     const nowMs = parts.clock.monotonicMs();
-    const sinceMs = this.#replacedAtMs.get(sessionId) ?? nowMs;
-    this.#replacedAtMs.set(sessionId, sinceMs);
+    const sinceMs = this.#replacedAtMs.get(digest) ?? nowMs;
+    this.#replacedAtMs.set(digest, sinceMs);
     if (nowMs - sinceMs > CONCURRENT_MS) state.validation = NO_TOKEN;
   }
 

@@ -212,7 +212,14 @@ export class StoredSession {
 
   async #detailsOf(draft: Draft, subject: string): Promise<LoginDetails> {
     const { login } = this.#options;
-    const details = (await login?.(decodeValues(draft.values), this.#state.request.native)) ?? {};
+    const given = await login?.(decodeValues(draft.values), this.#state.request.native);
+    const { policy, provider, ...rest } = given ?? {};
+    // An explicit `undefined` must not replace the inherited or configured value.
+    const details = {
+      ...rest,
+      ...(policy !== undefined && { policy }),
+      ...(provider && { provider }),
+    };
     const { previous } = this.#ending;
     // A regenerated session must escape neither its login's limits nor a logout at the provider.
     return previous?.subject === subject ? inherit(details, previous, this.#options) : details;

@@ -5,7 +5,7 @@ import { tokenIn } from "./jar.js";
 import type { Program, Step } from "./program.js";
 
 /** One request, on express-session and on the replacement. */
-export interface Pair {
+interface Pair {
   readonly program: Program;
   readonly original: Exchange;
   readonly replaced: Exchange;
@@ -106,7 +106,8 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "a request cannot save a session that has ended": {
     applies: ({ replaced }) =>
       // express-session saves a regenerated session again, even if it is unchanged.
-      replaced.did("store-destroy") && (replaced.reply?.status === 401 || replaced.did("login")),
+      replaced.did("store-destroy") &&
+      (replaced.reply?.status === 401 || replaced.did("save") || replaced.did("login")),
   },
   "nothing is saved after a failed operation": {
     applies: ({ original, replaced }) =>

@@ -54,7 +54,7 @@ export interface Observer {
   succeeded(exchange: Exchange, operation: Operation, view: View): void;
 }
 
-export interface Reply {
+interface Reply {
   /** 0 if the connection was closed or the response never ended. */
   readonly status: number;
   readonly headers: Readonly<Record<string, unknown>>;

@@ -8,7 +8,7 @@ import { DAY, MINUTE, type Options } from "./program.js";
 /** The policy's `rotation_grace`. */
 export const GRACE_MS = 30_000;
 /** The policy's `touch_interval`: an idle timeout can end a session this much early or late. */
-export const IDLE_PRECISION_MS = MINUTE;
+const IDLE_PRECISION_MS = MINUTE;
 
 export class Login {
   readonly user: User;

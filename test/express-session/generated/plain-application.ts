@@ -12,7 +12,7 @@ import type { Exchange, Handle, User, View } from "./exchange.js";
 import type { Adapter, Operation } from "./program.js";
 import type { World } from "./world.js";
 
-export interface PlainInstance {
+interface PlainInstance {
   readonly adapter: Exclude<Adapter, "express-session">;
   readonly sessions: SessionClient;
   readonly options: Pick<GateOptions<unknown>, "cookie" | "rotation" | "imported" | "clock">;

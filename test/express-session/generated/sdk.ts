@@ -10,7 +10,7 @@ import { createTemporaryFolder } from "../../../fixtures/compile.js";
 import { compileRelease } from "../../../fixtures/release.js";
 
 /** The commit whose SDK is tested instead of the working tree's. */
-export const RELEASE = process.env["COATCHECK_TEST_RELEASE"];
+const RELEASE = process.env["COATCHECK_TEST_RELEASE"];
 
 let built: string | undefined;
 

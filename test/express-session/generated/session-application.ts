@@ -16,7 +16,7 @@ import type { Exchange, Handle, User, View } from "./exchange.js";
 import type { Operation, Program } from "./program.js";
 
 /** One instance's session middleware, and what its handlers need to know. */
-export interface Instance {
+interface Instance {
   readonly middleware: RequestHandler;
   readonly userKey: Program["userKey"];
   readonly inspect: (coatcheck: RequestSession) => Partial<View>;
