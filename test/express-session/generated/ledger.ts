@@ -31,6 +31,8 @@ export class Login {
   sessionId: string | undefined;
   absoluteExpiresAtMs: number | undefined;
   usedAtMs = Date.now();
+  /** The latest response that may have changed its idle timeout, which counts from then. */
+  changedAtMs = 0;
   /** Every idle timeout that it has had. */
   readonly idleTimeouts = new Set<number>();
   /** The `Cookie` headers with which it was accepted. */
@@ -57,7 +59,8 @@ export class Login {
   get expiredBy(): string | undefined {
     const idleMs = Math.min(Math.max(...this.idleTimeouts), this.terms?.idleTimeoutMs ?? Infinity);
     if (Date.now() > (this.terms?.notAfterMs ?? Infinity)) return "its absolute deadline";
-    return Date.now() > this.usedAtMs + idleMs + IDLE_PRECISION_MS ? "its idle timeout" : undefined;
+    const sinceMs = Math.max(this.usedAtMs, this.changedAtMs);
+    return Date.now() > sinceMs + idleMs + IDLE_PRECISION_MS ? "its idle timeout" : undefined;
   }
 
   end(cause: string): void {

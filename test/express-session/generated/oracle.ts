@@ -190,7 +190,10 @@ export class Oracle implements Observer {
       held.add(login);
       login.hadMaxAge(view.maxAge);
       if (isLogin && !this.#isOriginal) login.isPending = false;
-      if (operation.do === "rotate" && !login.isPending) login.validTokens = new Set();
+      if (operation.do === "rotate" && !login.isPending) {
+        login.validTokens = new Set();
+        login.usedAtMs = Date.now();
+      }
     }
     // On an anonymous session, another user's login is only a write, which `reload` can reveal.
     if (!this.#isOriginal) this.ledger.sawToken(view.token, login, false);
@@ -201,6 +204,7 @@ export class Oracle implements Observer {
     const { last, failure, reply, options } = exchange;
     const login = this.ledger.find(last?.user);
     this.#logOutSuccessors(exchange);
+    if (login !== undefined && exchange.did("max-age")) login.changedAtMs = Date.now();
     if (exchange.isStuck) this.report(`the response is stuck (${exchange.step.respond})`);
     const token = tokenIn(reply?.cookies ?? []);
     this.ledger.sawToken(token, last?.data === undefined ? notes.made : login, false);
