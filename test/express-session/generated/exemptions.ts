@@ -53,7 +53,8 @@ export const OVERWRITES: Readonly<Record<string, (overwrite: Overwrite) => boole
     isAnonymous,
     isSentBeforeLogin,
   }) =>
-    isAnonymous &&
+    // A request that fails after its `regenerate` clears the cookie instead.
+    (isAnonymous || exchange.failure !== undefined) &&
     isSentBeforeLogin &&
     exchange.did("copy", "rotate") &&
     exchange.first?.user === undefined,
