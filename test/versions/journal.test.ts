@@ -8,6 +8,7 @@ import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { createTemporaryFolder } from "../../fixtures/compile.js";
+import { eventually } from "../../fixtures/eventually.js";
 import { backUp } from "../../fixtures/redis-backup.js";
 import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
 import { createService } from "../../fixtures/services.js";
@@ -99,7 +100,10 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
       await child.kill();
     });
     await using client = createService(address, OPTIONS);
+    await client.ready();
     await outputOf(CURRENT.start(["--target", address, "incident", "end"]));
+    // An instance learns of the end from each partition's log, shortly after the command.
+    await eventually(() => client.create({ subject: "bob" }));
     await client.importSession(oldId, { subject: "ada" });
     await client.revokeSubject("ada");
     await child.kill("SIGTERM");
@@ -113,6 +117,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
       await older.child.kill();
     });
     await using olderClient = createService(older.address, OPTIONS);
+    await olderClient.ready();
     expect(await olderClient.importSession(oldId, { subject: "ada" })).toBe("ended");
   });
 
