@@ -21,7 +21,7 @@ type Scope = Pick<GateOptions<unknown>, "cookie" | "imported">;
  */
 export function cookieReach(request: Described, { cookie = {}, imported }: Scope): CookieReach {
   const limits = [
-    cookie.secure === false ? "both" : reachByProtocol(request),
+    cookie.secure === false ? "both" : reachByProtocol(request, imported?.keep === true),
     reachBySite(request, { cookie }),
   ];
   if (limits.includes("neither")) return "neither";
@@ -45,7 +45,7 @@ export function reachBySite({ method, header }: Described, { cookie = {} }: Scop
 }
 
 /** Applies the `Secure` attribute. */
-function reachByProtocol({ header, isEncrypted }: Described): CookieReach {
+function reachByProtocol({ header, isEncrypted }: Described, canWait: boolean): CookieReach {
   const forwarded =
     /^\s*(https?)\b/i.exec(header("x-forwarded-proto") ?? "") ??
     /\bproto="?(https?)\b/i.exec(header("forwarded") ?? "");
@@ -55,6 +55,7 @@ function reachByProtocol({ header, isEncrypted }: Described): CookieReach {
   if (header("sec-fetch-site") !== undefined) return protocol === undefined ? "both" : "response";
   const isBrowser = header("user-agent")?.startsWith("Mozilla/") === true;
   const isLocal = /^(?:localhost|127\.0\.0\.1|\[::1\])(?::|$)/.test(header("host") ?? "");
-  // Any other client may have used HTTPS up to a proxy that does not say so.
-  return protocol === "http" || (isBrowser && !isLocal) ? "neither" : "response";
+  // Any other client may have used HTTPS up to a proxy that does not say so. Believe a report of
+  // plain HTTP only while the old store still has the session, so that its exchange can wait.
+  return (isBrowser && !isLocal) || (protocol === "http" && canWait) ? "neither" : "response";
 }

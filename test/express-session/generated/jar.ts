@@ -13,7 +13,7 @@ const HEADERS: Record<Context, Record<string, string>> = {
   "cross-site-link": { ...PAGE, ...CROSS_SITE },
   "cross-site-post": { ...PAGE, ...CROSS_SITE, origin: "https://other.example" },
   "cross-site-image": { ...CROSS_SITE, "sec-fetch-mode": "no-cors", "sec-fetch-dest": "image" },
-  "plain-http": { "x-forwarded-proto": "http" },
+  "plain-http": { "x-forwarded-proto": "http", "user-agent": "Mozilla/5.0", host: "shop.example" },
 };
 
 /** Returns the Coatcheck token in a `Cookie` header or in `Set-Cookie` values. */
