@@ -1,7 +1,10 @@
 // A cluster with TLS, and late TLS errors in every topology.
 
+import { setTimeout as sleep } from "node:timers/promises";
 import tls, { type TLSSocket } from "node:tls";
 
+import { SLOT_MAP_TIMEOUT_MS } from "#server/store/redis/link/connection.js";
+import { CONNECT_TIMEOUT_MS } from "#server/store/redis/link/socket.js";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { TestCa } from "../../fixtures/certificates.js";
@@ -77,6 +80,30 @@ describe("rediss+cluster://", () => {
     ],
   ])("rejects a certificate that lacks %s", async (_, setup) => {
     await expect(runDoctor(setup())).rejects.toThrow("ERR_TLS_CERT_ALTNAME_INVALID");
+  });
+
+  it.each(["", "+cluster"])(
+    "waits for a slow handshake as long as for a command, and reports its result (rediss%s)",
+    async (mode) => {
+      const [{ server, port }] = named;
+      server.pause();
+      const result = runImporter(setupFor("127.0.0.1", port, mode)).catch(String);
+      await sleep(CONNECT_TIMEOUT_MS + 500);
+      server.resume();
+
+      expect(await result).toContain("ERR_TLS_CERT_ALTNAME_INVALID");
+    },
+  );
+
+  it("waits for the slot map as long as for a command", async () => {
+    const [{ server, port }] = numbered;
+    for (const { admin } of numbered) await allowImport(admin);
+    server.pause();
+    const result = runImporter(setupFor("127.0.0.1", port)).catch(String);
+    await sleep(SLOT_MAP_TIMEOUT_MS + 500);
+    server.resume();
+
+    expect(await result).toEqual([]);
   });
 
   it("names the cause if the nodes announce addresses that their certificates lack", async () => {

@@ -3,7 +3,10 @@ import { Cluster, type ClusterOptions, type Command, type Redis, type RedisOptio
 import type { Address } from "./redis-url.js";
 
 /** The options that depend on the client's purpose. */
-interface ClusterClientOptions extends Pick<ClusterOptions, "scripts" | "clusterRetryStrategy"> {
+interface ClusterClientOptions extends Pick<
+  ClusterOptions,
+  "scripts" | "clusterRetryStrategy" | "slotsRefreshTimeout"
+> {
   readonly redisOptions: Omit<RedisOptions, "replyMapping">;
 }
 

@@ -31,6 +31,9 @@ export interface ConnectionOptions {
 /** The time for which a Redis node may stay silent and still count as working, in ms. */
 const WORKING_TIMEOUT_MS = 1_000;
 
+/** The time that reading a cluster's slot map may take, in ms, unless a command may take longer. */
+export const SLOT_MAP_TIMEOUT_MS = 1_000;
+
 /** A connection that receives no data for this many command timeouts is replaced. */
 const SILENT_TIMEOUTS = 4;
 
@@ -116,7 +119,7 @@ function sharedOptions(options: ClientOptions): Omit<RedisOptions, "replyMapping
     commandTimeout: options.settledAfterMs,
     // Replace a connection that receives nothing, because it may be half-open.
     socketTimeout: SILENT_TIMEOUTS * options.commandTimeoutMs,
-    connectTimeout: CONNECT_TIMEOUT_MS,
+    connectTimeout: Math.max(CONNECT_TIMEOUT_MS, options.commandTimeoutMs),
     connectionName: `coatcheck-${options.name}`,
     autoResubscribe: false,
     lazyConnect: true,
@@ -145,6 +148,7 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
     const cluster = new ClusterClient(target.hosts, {
       scripts,
       clusterRetryStrategy: reconnectDelayMs,
+      slotsRefreshTimeout: Math.max(SLOT_MAP_TIMEOUT_MS, options.commandTimeoutMs),
       redisOptions: shared,
     });
     cluster.on("+node", (node: Redis) => {

@@ -4,7 +4,7 @@ import tls from "node:tls";
 import type { RedisCredentials } from "./login.js";
 import type { Address, RedisTarget } from "./redis-url.js";
 
-/** The time that one attempt to connect may take, in ms. */
+/** The time that one attempt to connect may take, in ms, unless a command may take longer. */
 export const CONNECT_TIMEOUT_MS = 2_000;
 
 /** Starts to connect a socket. */
