@@ -1,4 +1,5 @@
 import { systemClock, type Timer } from "../../../base/clock.js";
+import { sleep } from "../../../base/sleep.js";
 import { within } from "../../../base/within.js";
 import type { KeySpace } from "./keys.js";
 import { replyCode, UnprovenError } from "./redis-error.js";
@@ -40,6 +41,12 @@ const READ_AGAIN_MS = 60_000;
  * Redis replica that has just synchronized may take up to a second to acknowledge.
  */
 const WAIT_MS = 100;
+
+/**
+ * The pause between two such probes, in ms. A probe fails at once if WAIT is denied, and without
+ * any I/O if the connection is closed, so a loop without a pause would block the process.
+ */
+export const PROBE_GAP_MS = 10;
 
 /**
  * A proof stays valid for `min-replicas-max-lag` plus this time, in ms, because renewing it takes
@@ -179,18 +186,18 @@ class ReplicaProof {
     await this.#renewing;
   }
 
-  /** Stops the periodic probes. */
+  /** Stops all probes. */
   stop(): void {
     this.#hasStopped = true;
     this.#timer?.cancel();
   }
 
   async #renewNow(endsAtMs: number): Promise<void> {
-    await this.#ask();
-    for (;;) {
+    for (let waitMs = 0; !this.#hasStopped; waitMs = WAIT_MS) {
+      await this.#ask(waitMs);
       const nowMs = systemClock.monotonicMs();
       if (nowMs <= this.untilMs || nowMs >= endsAtMs) return;
-      await this.#ask(WAIT_MS);
+      if (waitMs > 0) await sleep(PROBE_GAP_MS);
     }
   }
 
