@@ -101,19 +101,23 @@ it("keeps each limit that a repeated call of login does not return", async () =>
   expect(Math.round((first.notAfterMs - absoluteExpiresAtMs) / 1_000)).toBeLessThan(3);
 });
 
-it("keeps the deadline of the login's policy, even if login later returns undefined for it", async () => {
+it.each([
+  { policy: "remember-me" },
+  { policy: "remember-me", notAfterMs: Date.now() + 9_000 * HOUR_MS },
+  { policy: "strong", aal: 2, notAfterMs: Date.now() + HOUR_MS },
+])("keeps the limits of %o, even if login later returns undefined for them", async (first) => {
+  const later = Object.fromEntries(Object.keys(first).map((key) => [key, undefined]));
   const { clock, visitor, stored } = await openWith({
-    login: (_values, { path }) =>
-      ({ policy: path === "/login" ? "remember-me" : undefined }) as object,
+    login: (_values, { path }) => (path === "/login" ? first : later),
   });
   await visitor.logIn(7);
   const before = await stored();
 
-  clock.shiftMs = HOUR_MS / 2;
+  clock.shiftMs = HOUR_MS / 12;
   await visitor.open("/renew");
 
-  const { policy, absoluteExpiresAtMs } = await stored();
-  expect(policy).toBe("remember-me");
+  const { absoluteExpiresAtMs, ...session } = await stored();
+  expect(session).toMatchObject({ state: "active", policy: first.policy, aal: before.aal });
   expect(absoluteExpiresAtMs).toBeLessThanOrEqual(before.absoluteExpiresAtMs);
 });
 

@@ -4,13 +4,14 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request, RequestHandler } from "express";
 import { describe, expect, it } from "vitest";
 
-import { call, changing, openBoth, openShop, pause, renew } from "./shop.js";
+import { call, changing, openBoth, openShop, pause, renew, userIdOf } from "./shop.js";
 
 /** Starts a request that runs `change` only when the test releases it. */
 async function openSlow(options: SessionOptions, change: (request: Request) => unknown) {
   const slow = pause();
   const shop = await openShop(options, (app) => {
     app.get("/slow", slow.handler, changing(change));
+    app.get("/renew", changing(renew));
     app.get(
       "/rotate",
       changing((request) => request.coatcheck.rotate({ trigger: "credential-change" })),
@@ -194,11 +195,62 @@ it("lets a logout end the session that a concurrent regenerate has created", asy
   expect((await sessions.list("7")).sessions).toEqual([]);
 });
 
-it("does not copy a revoked session that has no subject", async () => {
-  const { visitor, sessions, stored, overlap } = await openSlow({}, renew);
-  await visitor.open("/set?userId=ada");
+describe("a slow request whose session has no subject", () => {
+  it("does not copy a revoked session", async () => {
+    const { visitor, sessions, stored, overlap } = await openSlow({}, renew);
+    await visitor.open("/set?userId=ada");
 
-  expect(await overlap(async () => await sessions.revoke(await stored()))).toEqual([401, []]);
+    expect(await overlap(async () => await sessions.revoke(await stored()))).toEqual([401, []]);
+  });
+
+  it("does not copy an expired session", async () => {
+    const { clock, visitor, overlap } = await openSlow({ cookie: { maxAge: 60_000 } }, renew);
+    await visitor.open("/set?userId=ada");
+
+    const response = await overlap(() => Promise.resolve((clock.shiftMs = 600_000)));
+
+    expect(response).toEqual([401, []]);
+  });
+
+  it("neither copies nor ends the session after a password change", async () => {
+    const { visitor, stored, overlap } = await openSlow({}, renew);
+    await visitor.open("/set?userId=ada");
+
+    expect(await overlap(() => visitor.open("/rotate"))).toEqual([401, []]);
+
+    expect(await stored()).toMatchObject({ state: "active" });
+  });
+
+  it("does not replace the cookie of a login", async () => {
+    const { visitor, stored, overlap } = await openSlow({ subject: userIdOf }, renew);
+    await visitor.open("/set?cart=coat");
+
+    expect(await overlap(() => visitor.open("/set?userId=ada"))).toEqual([401, []]);
+
+    expect(await stored()).toMatchObject({ subject: "ada", state: "active" });
+  });
+
+  it("logs nobody in after its revocation, even without regenerate", async () => {
+    const { visitor, sessions, stored, overlap } = await openSlow(
+      { subject: userIdOf },
+      (request) => (request.session.userId = "ada"),
+    );
+    await visitor.open("/set?cart=coat");
+
+    expect(await overlap(async () => await sessions.revoke(await stored()))).toEqual([401, []]);
+
+    expect((await sessions.list("ada")).sessions).toEqual([]);
+  });
+
+  it.each([
+    ["Passport's login", logIn, "/login?username=7&password=right"],
+    ["a regenerate that may be a login", renew, "/renew"],
+  ])("completes %s after its twin, as a double click needs", async (_, change, twin) => {
+    const { visitor, overlap } = await openSlow({}, change);
+    await visitor.open("/set?userId=ada");
+
+    expect(await overlap(() => visitor.open(twin))).toEqual([302, [expect.any(String)]]);
+  });
 });
 
 it.each(["cart=old", "cart=old&userId=bob"])(

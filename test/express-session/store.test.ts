@@ -2,7 +2,7 @@ import { session, SessionStore } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 import { expect, it, vi } from "vitest";
 
-import { changing, collectWarnings, openBoth, openShop, userIdOf } from "./shop.js";
+import { call, changing, collectWarnings, openBoth, openShop, userIdOf } from "./shop.js";
 
 it("ends a session by req.sessionID, from any process, and again without an error", async () => {
   const { sessions, visitor, stored } = await openShop();
@@ -203,6 +203,26 @@ it("does not return the old record of a moved session that was revoked", async (
 
   expect(await new SessionStore(sessions, { oldStore }).get(id)).toBeNull();
 });
+
+it.each(["/logout", "/end"])(
+  "does not return a moved login after %s at an old instance",
+  async (path) => {
+    const { sessions, oldStore, store, visitor, old, current, at } = await openBoth({}, (app) => {
+      app.get(
+        "/end",
+        changing((request) => call(request, "destroy")),
+      );
+    });
+    const { id } = await visitor.logIn(7);
+    await at(current);
+    const stores = [store, new SessionStore(sessions, { oldStore })];
+    for (const each of stores) expect(await each.get(id)).toMatchObject({ passport: { user: 7 } });
+
+    await at(old, path);
+
+    for (const each of stores) expect(await each.get(id)).toBeNull();
+  },
+);
 
 it("warns at start-up about an old store that is not wrapped", async () => {
   const { sessions } = await openShop();

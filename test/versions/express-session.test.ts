@@ -58,6 +58,22 @@ it("keeps the deadline and policy of a longer maxAge at an older authority", asy
   });
 });
 
+it("keeps the policy's deadline at an older authority, if the login's is later", async () => {
+  const notAfterMs = Date.now() + 9_000 * HOUR_MS;
+  const start = await deploy(RELEASE, { login: () => ({ notAfterMs, policy: "remember-me" }) });
+  const { server, stored } = await start(CURRENT);
+  const visitor = new Visitor([server]);
+  await visitor.logIn(7);
+  const before = await stored(visitor);
+  collectWarnings();
+
+  await visitor.open("/remember");
+
+  const after = await stored(visitor);
+  expect(after.idleMs).toBe(2 * HOUR_MS);
+  expect(after.absoluteExpiresAtMs).toBeLessThanOrEqual(before.absoluteExpiresAtMs);
+});
+
 it("shares sessions with an older application instance", async () => {
   const start = await deploy(CURRENT);
   const [old, current] = [await start(RELEASE), await start(CURRENT)];

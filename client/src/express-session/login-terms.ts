@@ -6,6 +6,9 @@ import { decodeSettings, IDLE_MAX_MS, POLICY } from "./session-data.js";
 
 /* The limits that a login has set, and how the sessions that continue that login keep them. */
 
+/** The time that the authority subtracts from a `notAfterMs`. */
+const DEADLINE_MARGIN_MS = 1_000;
+
 /** The record of a login's limits in the session's settings. */
 export interface LoginLimits {
   readonly hasOwnPolicy: boolean;
@@ -51,17 +54,31 @@ export function inherit(
 ): LoginDetails {
   const limits = limitsOf(previous, options);
   const keepsPolicy = limits.hasOwnPolicy && details.policy === undefined;
-  const notAfterMs = limits.notAfterMs ?? (keepsPolicy ? previous.absoluteExpiresAtMs : undefined);
+  const notAfterMs = keepsPolicy ? deadlineOf(previous, limits) : limits.notAfterMs;
   const { provider } = previous;
   const maxIdleTimeoutMs = maxIdleMsOf(previous);
   const hasDeadline = (details.notAfterMs ?? details.absoluteTimeoutMs) !== undefined;
-  return {
+  const inherited: LoginDetails = {
     ...(provider && { provider }),
     ...(keepsPolicy && policyOf(previous)),
     ...(notAfterMs !== undefined && !hasDeadline && { notAfterMs }),
     ...(details.idleTimeoutMs === undefined && { maxIdleTimeoutMs }),
-    ...details,
   };
+  const own = Object.entries(details as Record<string, unknown>).filter(
+    ([key, value]) => value !== undefined || !(key in inherited),
+  );
+  return { ...inherited, ...Object.fromEntries(own) };
+}
+
+/**
+ * Returns the `notAfterMs` that gives a successor the session's deadline. That is the login's own,
+ * unless the policy ends the session earlier.
+ */
+export function deadlineOf(
+  { absoluteExpiresAtMs }: Session,
+  { notAfterMs = Infinity }: LoginLimits,
+): number {
+  return notAfterMs <= absoluteExpiresAtMs + DEADLINE_MARGIN_MS ? notAfterMs : absoluteExpiresAtMs;
 }
 
 /** Returns a session's policy, with the authentication that satisfied it. */

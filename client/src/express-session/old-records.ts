@@ -1,6 +1,9 @@
+import type { Clock } from "../base/clock.js";
+import type { Session } from "../base/session.js";
 import type { TenantSessions } from "../session-client.js";
+import { msUntil } from "./cookie-lifetime.js";
 import type { OldStore } from "./options.js";
-import type { SessionValues } from "./session-data.js";
+import { decodeSettings, type SessionValues } from "./session-data.js";
 
 /* Operations on one record of an express-session store. */
 
@@ -18,6 +21,12 @@ export async function readRecord(store: OldStore, id: string): Promise<SessionVa
 /** Ends the session that a record became, or stops its move. An id under 16 bytes never moves. */
 export async function revokeMoved(sessions: TenantSessions, id: string): Promise<void> {
   if (Buffer.byteLength(id) >= 16) await sessions.revokeImported(id);
+}
+
+/** True if the record of a moved session may have expired, so that its absence is no logout. */
+export function mayHaveExpired(store: OldStore, { attributes }: Session, clock: Clock): boolean {
+  const { oldExpiresAtMs = Infinity } = decodeSettings(attributes) ?? {};
+  return !canTouch(store) && msUntil(new Date(oldExpiresAtMs), clock) <= 0;
 }
 
 /** False if the store has no `touch`, or is known to be configured to ignore it. */

@@ -5,8 +5,8 @@ import type { Session } from "../base/session.js";
 import { unsignedId } from "../web/imported-cookie.js";
 import type { Secret } from "../web/signatures.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
-import { dateAfter, msUntil } from "./cookie-lifetime.js";
-import { callStore, canTouch, expiryOf, readRecord } from "./old-records.js";
+import { dateAfter } from "./cookie-lifetime.js";
+import { callStore, canTouch, expiryOf, mayHaveExpired, readRecord } from "./old-records.js";
 import type { OldStore, SessionOptions } from "./options.js";
 import type { Reporter } from "./reporter.js";
 import { seal, unseal } from "./sealed-id.js";
@@ -110,8 +110,7 @@ export class OldSessions {
     const record = await readRecord(store, id);
     const { maxAge = null, oldExpiresAtMs = Infinity } = decodeSettings(session.attributes) ?? {};
     if (record === undefined) {
-      const hasExpired = !canTouch(store) && msUntil(new Date(oldExpiresAtMs), parts.clock) <= 0;
-      if (!hasExpired) await revoke(state, "user-logout");
+      if (!mayHaveExpired(store, session, parts.clock)) await revoke(state, "user-logout");
     } else if ((subjectIfKnown(encodeValues(record), this.#options) ?? "") !== session.subject) {
       await revoke(state, "user-logout");
     } else if (canTouch(store)) {

@@ -5,7 +5,7 @@ import type { Session } from "../base/session.js";
 import { isSessionId } from "../base/token.js";
 import type { TenantSessions } from "../session-client.js";
 import { CookieLifetime } from "./cookie-lifetime.js";
-import { callStore, readRecord, revokeMoved } from "./old-records.js";
+import { callStore, mayHaveExpired, readRecord, revokeMoved } from "./old-records.js";
 import type { SessionOptions, SessionStoreOptions } from "./options.js";
 import { Reporter } from "./reporter.js";
 import {
@@ -63,6 +63,7 @@ export class SessionDirectory {
       return record ?? null;
     }
     const values = valuesOf(session, this.options ?? {});
+    if (await this.#hasOldLogout(session, id, values)) return null;
     const { maxAge = null } = decodeSettings(session.attributes) ?? {};
     const cookie = new CookieLifetime(systemClock, { path: "/", httpOnly: true }, maxAge).toJSON();
     const result = { ...values, cookie };
@@ -134,6 +135,21 @@ export class SessionDirectory {
       isKnown: latest !== undefined || found.wasImported,
       isComplete: !found.isTruncated && (isFinal || allIndexed || seenId === NO_SESSION),
     };
+  }
+
+  /** True if an old instance has ended a moved session, which only its next request would notice. */
+  async #hasOldLogout(session: Session, id: string, values: SessionValues): Promise<boolean> {
+    const { oldStore } = this.own;
+    if (oldStore === undefined || decodeSettings(session.attributes)?.oldId === undefined)
+      return false;
+    const options = this.options ?? {};
+    const record = await readRecord(oldStore, id);
+    if (record === undefined)
+      return !mayHaveExpired(oldStore, session, options.clock ?? systemClock);
+    const [before, after] = [values, record].map((each) =>
+      subjectIfKnown(encodeValues(each), options),
+    );
+    return before !== after;
   }
 
   async #readOld(id: string): Promise<SessionValues | undefined> {

@@ -14,10 +14,15 @@ type Loss = "replaced" | "revoked" | "other";
 
 /** Ends the session of one request, and remembers whether another party had ended it first. */
 export class SessionEnding {
-  /** The session that this request has tried to end, if it may hold a login. */
+  /** The user's session that this request has tried to end. */
   previous: Session | undefined;
   /** Set if that session had already ended. Its data must then not log anybody in. */
   loss: Loss | undefined;
+  /**
+   * Set if an anonymous session had ended before this request replaced it. Without a `subject`,
+   * such a session can hold a login, which `regenerate` could copy.
+   */
+  anonymousLoss: Loss | undefined;
   readonly #state: VisitState<Request>;
   readonly #old: OldSessions;
   /** The request's token, if it failed the binding check. It can still end its session. */
@@ -79,20 +84,18 @@ export class SessionEnding {
   async #endLoaded(session: Session, reason: EndReason): Promise<void> {
     const state = this.#state;
     const { token = "" } = state;
-    const wasLive = await this.#revoke(session, token, reason);
-    const loss = wasLive ? undefined : await this.lossOf(token);
-    // Without a `subject`, an anonymous session can hold a login, which `regenerate` could copy.
-    if (session.subject !== "" || (loss === "revoked" && reason === "replaced")) {
+    const loss = await this.#revoke(session, token, reason);
+    if (session.subject !== "") {
       this.previous = session;
       this.loss ??= loss;
-    }
+    } else if (reason === "replaced") this.anonymousLoss ??= loss;
     // If a concurrent request has replaced the session, the browser may have its cookie already.
-    if (wasLive || reason !== "replaced") state.forget();
+    if (loss === undefined || reason !== "replaced") state.forget();
     else state.detach();
   }
 
-  /** Returns false if the session or its token had already ended. */
-  async #revoke(session: Session, token: string, reason: EndReason): Promise<boolean> {
+  /** Returns how the session or its token had already ended, if it had. */
+  async #revoke(session: Session, token: string, reason: EndReason): Promise<Loss | undefined> {
     const { sessions } = this.#state;
     // A token that a password change has replaced can still revoke its session, so check it first.
     // The hint bypasses the cache, whose lag could let such a token start a new session.
@@ -102,9 +105,13 @@ export class SessionEnding {
     const isRetired = checked.kind === "invalid" && checked.outcome === "rotated" && !checked.ended;
     // A retired token must not end the session that the browser has continued with a newer one.
     if (isLogin && (isRetired || checked.kind === "unavailable")) throw this.#state.refuse(checked);
+    if (isRetired && reason === "replaced") return "other";
     const why = { reason, initiatingEntity: "user" } as const;
     const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, why));
-    return checked.kind !== "invalid" && found && !alreadyRevoked;
+    if (checked.kind !== "invalid" && found && !alreadyRevoked) return undefined;
+    // An expired session now has this request's reason, which would pass for another's.
+    const hasExpired = checked.kind === "invalid" && checked.outcome.startsWith("expired");
+    return hasExpired ? "other" : await this.lossOf(token);
   }
 
   async lossOf(token: string | undefined): Promise<Loss> {

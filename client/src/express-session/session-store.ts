@@ -54,7 +54,6 @@ export class SessionStore extends EventEmitter {
   }
 
   /** `onError` is the promise's result if the callback receives an error. */
-
   #run<Result>(
     done: StoreCallback<Result> | undefined,
     onError: Result,

@@ -5,6 +5,7 @@ import { SessionRefusal } from "../web/refusal.js";
 import type { SessionActions } from "../web/session-actions.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
 import {
+  deadlineOf,
   idleMsOf,
   inherit,
   limitsIn,
@@ -174,7 +175,7 @@ export class StoredSession {
       ...policyOf(session),
       ...lifetimeOf(draft, maxIdleMsOf(session)),
       ...(provider && { provider }),
-      notAfterMs: limits.notAfterMs ?? session.absoluteExpiresAtMs,
+      notAfterMs: deadlineOf(session, limits),
     };
     await this.#create({ ...draft, values }, subject, { details, limits });
   }
@@ -214,7 +215,7 @@ export class StoredSession {
     const { login } = this.#options;
     const given = await login?.(decodeValues(draft.values), this.#state.request.native);
     const { policy, provider, ...rest } = given ?? {};
-    // An explicit `undefined` must not replace the inherited or configured value.
+    // An explicit `undefined` must not replace the configured value.
     const details = {
       ...rest,
       ...(policy !== undefined && { policy }),
@@ -229,9 +230,12 @@ export class StoredSession {
     const { policy = POLICY } = this.#options;
     const maxIdleMs = details.maxIdleTimeoutMs ?? details.idleTimeoutMs;
     const terms = { policy, ...lifetimeOf(draft, maxIdleMs), ...details };
-    const { previous } = this.#ending;
-    if (previous?.subject === "") throw new SessionRefusal("revoked");
+    const { previous, anonymousLoss } = this.#ending;
+    if (anonymousLoss === "revoked") throw new SessionRefusal("revoked");
     if (subject === "") {
+      // Without `subject`, this may be the second of two parallel logins, which must succeed.
+      const mayBeLogin = anonymousLoss === "replaced" && this.#options.subject === undefined;
+      if (anonymousLoss !== undefined && !mayBeLogin) throw new SessionRefusal("revoked");
       await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, { maxIdleMs }) });
       return;
     }

@@ -136,6 +136,8 @@ export class SessionActions<Native> implements RequestSession {
           removeAttributes,
         });
         if (bound.kind === "rotated") return this.#adopt(bound);
+        // A revoked session's data, such as a half-finished login, must not reach a new session.
+        if (unchanged !== undefined && bound.outcome === "revoked") throw this.#state.refuse(bound);
       } else {
         // The reason `replaced` keeps requests in flight with the old token from clearing the new
         // cookie.
