@@ -281,6 +281,20 @@ it("extends the old record at once when maxAge grows", async () => {
   expect(touch.mock.lastCall?.[1].cookie.maxAge).toBe(DAY_MS);
 });
 
+it("serves a moved user if the old store cannot be touched, and warns", async () => {
+  const { oldStore, visitor, at, current } = await openBoth();
+  await visitor.logIn(7);
+  await at(current);
+  vi.spyOn(oldStore, "touch").mockImplementation((_id, _record, done) => {
+    (done as (error: Error) => void)(new RangeError("hunter2"));
+  });
+  const warnings = collectWarnings();
+
+  expect(await at(current)).toMatchObject({ user: { id: 7 } });
+
+  expect(warnings).toEqual([expect.stringMatching(/could not touch .*: RangeError$/)]);
+});
+
 it("lets a Passport user without an id stay logged in and sign out", async () => {
   const { oldStore, visitor, at, current } = await openBoth({}, (app) => {
     app.get(

@@ -2,8 +2,9 @@ import { promisify } from "node:util";
 
 import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request, RequestHandler } from "express";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
+import { eventually } from "../../fixtures/eventually.js";
 import { call, changing, openBoth, openShop, pause, renew, userIdOf } from "./shop.js";
 
 /** Starts a request that runs `change` only when the test releases it. */
@@ -268,3 +269,48 @@ it.each(["cart=old", "cart=old&userId=bob"])(
     expect([(await stored()).subject, (await visitor.open()).cart]).toEqual(["ada", "new"]);
   },
 );
+
+it("survives a Passport logout whose callback finds the session destroyed", async () => {
+  const errors: unknown[] = [];
+  const { visitor, sessions } = await openShop({}, (app) => {
+    app.get("/end", (request, response) => {
+      request.logout((error: unknown) => errors.push(error));
+      request.session.destroy(() => response.send("ended"));
+    });
+  });
+  await visitor.logIn(7);
+
+  expect(await visitor.read("/end")).toBe("200 ended");
+
+  expect(errors).toEqual([expect.any(TypeError)]);
+  expect((await sessions.list("7")).sessions).toEqual([]);
+});
+
+it("logs why a save after the response failed", async () => {
+  const warn = vi.fn();
+  const logger = { debug: vi.fn(), info: vi.fn(), warn, error: vi.fn() };
+  const slow = pause();
+  const { visitor, sessions } = await openShop({ logger }, (app) => {
+    app.get(
+      "/late",
+      (_request, response, next) => response.end(next),
+      slow.handler,
+      (request) => {
+        request.session.cart = "coat";
+        request.session.save();
+      },
+    );
+  });
+  await visitor.logIn(7);
+  await visitor.send("/late");
+  await slow.reached;
+
+  await sessions.revokeSubject("7");
+  slow.release();
+
+  await eventually(() => warn.mock.calls.length > 0);
+  expect(warn).toHaveBeenCalledWith("could not change a session after the response", {
+    error: "SessionRefusal",
+    cause: "revoked",
+  });
+});

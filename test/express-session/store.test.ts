@@ -224,6 +224,16 @@ it.each(["/logout", "/end"])(
   },
 );
 
+it("ends a session that is set with an expired cookie", async () => {
+  const { sessions, visitor, stored } = await openShop();
+  const { id } = await visitor.logIn(7);
+  const store = new SessionStore(sessions);
+
+  await store.set(id, { ...(await store.get(id)), cookie: { expires: new Date(0) } });
+
+  expect(await stored()).toMatchObject({ state: "revoked" });
+});
+
 it("warns at start-up about an old store that is not wrapped", async () => {
   const { sessions } = await openShop();
   const oldStore = new expressSession.MemoryStore();

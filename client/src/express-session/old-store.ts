@@ -1,6 +1,6 @@
 import type { Request } from "express";
 
-import { SessionAuthorityError } from "../base/errors.js";
+import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
 import { unsignedId } from "../web/imported-cookie.js";
 import type { Secret } from "../web/signatures.js";
@@ -116,7 +116,11 @@ export class OldSessions {
     } else if (canTouch(store)) {
       const expires = maxAge === null ? null : dateAfter(maxAge, parts.clock);
       const cookie = { ...(record["cookie"] as object), originalMaxAge: maxAge, maxAge, expires };
-      await callStore((done) => store.touch?.(id, { ...record, cookie } as never, done));
+      try {
+        await callStore((done) => store.touch?.(id, { ...record, cookie } as never, done));
+      } catch (error) {
+        this.#reporter.warn(UNTOUCHED, errorClassOf(error));
+      }
     } else if ((expiryOf(record) ?? Infinity) !== oldExpiresAtMs) {
       await noteExpiry(state, session, record);
     }
@@ -124,6 +128,7 @@ export class OldSessions {
 }
 
 const UNMOVABLE = "could not move a session from the old store, so its request has no session";
+const UNTOUCHED = "could not touch an old record, whose expiry will log its user out";
 const UNKNOWN_USER = "moved a login whose user has no id, so revokeSubject cannot find it";
 
 /** Ends the request's session before its handler runs. */

@@ -1,11 +1,11 @@
 import { BoundedMap } from "../base/bounded-map.js";
-import { systemClock } from "../base/clock.js";
+import { type Clock, systemClock } from "../base/clock.js";
 import { SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
 import { isSessionId } from "../base/token.js";
 import type { TenantSessions } from "../session-client.js";
 import { CookieLifetime } from "./cookie-lifetime.js";
-import { callStore, mayHaveExpired, readRecord, revokeMoved } from "./old-records.js";
+import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.js";
 import type { SessionOptions, SessionStoreOptions } from "./options.js";
 import { Reporter } from "./reporter.js";
 import {
@@ -54,6 +54,10 @@ export class SessionDirectory {
     this.own = own;
   }
 
+  get #clock(): Clock {
+    return this.options?.clock ?? systemClock;
+  }
+
   async get(sessions: TenantSessions, id: string): Promise<SessionValues | null> {
     const { live, isKnown, isComplete } = await this.#find(sessions, id);
     const session = live.findLast((each) => !isMisfiled(each, this.options ?? {}));
@@ -65,7 +69,7 @@ export class SessionDirectory {
     const values = valuesOf(session, this.options ?? {});
     if (await this.#hasOldLogout(session, id, values)) return null;
     const { maxAge = null } = decodeSettings(session.attributes) ?? {};
-    const cookie = new CookieLifetime(systemClock, { path: "/", httpOnly: true }, maxAge).toJSON();
+    const cookie = new CookieLifetime(this.#clock, { path: "/", httpOnly: true }, maxAge).toJSON();
     const result = { ...values, cookie };
     this.#read.set(result, encodeValues(values));
     return result;
@@ -82,9 +86,11 @@ export class SessionDirectory {
     const before = this.#read.get(values) ?? encodeValues(current);
     const subject = subjectIfKnown(after, options);
     const { oldStore } = this.own;
-    if (subject !== subjectIfKnown(before, options)) {
-      // Another user needs another token, which only a response can deliver.
-      if (subject !== "") throw new StoreError("Cannot log a user in through the store");
+    const isOtherUser = subject !== subjectIfKnown(before, options);
+    // Another user needs another token, which only a response can deliver.
+    if (isOtherUser && subject !== "")
+      throw new StoreError("Cannot log a user in through the store");
+    if (isOtherUser || (expiryOf(values) ?? Infinity) <= this.#clock.wallMs()) {
       await this.destroy(sessions, id);
       return;
     }
@@ -144,8 +150,7 @@ export class SessionDirectory {
       return false;
     const options = this.options ?? {};
     const record = await readRecord(oldStore, id);
-    if (record === undefined)
-      return !mayHaveExpired(oldStore, session, options.clock ?? systemClock);
+    if (record === undefined) return !mayHaveExpired(oldStore, session, this.#clock);
     const [before, after] = [values, record].map((each) =>
       subjectIfKnown(encodeValues(each), options),
     );

@@ -5,6 +5,24 @@ import type { SessionValues } from "./session-data.js";
 /** The callback of a session's method. */
 export type Done = (error?: unknown) => void;
 
+/**
+ * Reports a success outside the current promise chain, which would swallow an exception. As with
+ * connect-redis, a callback that throws is called again with its exception. Otherwise a Passport
+ * `logout` beside a `destroy` would end the process.
+ */
+export function callBack<Values extends unknown[]>(
+  done: Done & ((...values: Values) => void),
+  ...values: Values
+): void {
+  process.nextTick(() => {
+    try {
+      done(...values);
+    } catch (error) {
+      done(error);
+    }
+  });
+}
+
 /** The operations behind a session's methods. */
 export interface Operations {
   save(session: SessionObject, done?: Done): void;

@@ -9,6 +9,7 @@ import { anyStore, type SessionOptions, type SessionStoreOptions } from "./optio
 import { Reporter } from "./reporter.js";
 import type { SessionValues } from "./session-data.js";
 import { SessionDirectory, StoreError } from "./session-directory.js";
+import { callBack } from "./session-object.js";
 
 /** The callback of a store's method. */
 export type StoreCallback<Result = void> = (error: unknown, result?: Result) => void;
@@ -41,8 +42,8 @@ export class SessionStore extends EventEmitter {
   }
 
   /**
-   * Changes a live session's data, and ends the session if that removes its user. It never creates a
-   * session or logs a user in.
+   * Changes a live session's data. It ends the session if that removes its user, or if `cookie` has
+   * expired. It never creates a session or logs a user in.
    */
   set(id: string, values: SessionValues, done?: StoreCallback): Promise<void> {
     return this.#run(done, undefined, (directory) => directory.set(this.#sessions, id, values));
@@ -63,8 +64,7 @@ export class SessionStore extends EventEmitter {
     const running = operation(directory);
     const handled = running.then(
       (result) => {
-        // Leave the promise chain, so that an exception in the callback is not swallowed.
-        if (done !== undefined) process.nextTick(done, null, result);
+        if (done !== undefined) callBack<[null, Result]>(done, null, result);
         return result;
       },
       (error: unknown) => {

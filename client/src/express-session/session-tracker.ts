@@ -2,9 +2,10 @@ import { randomBytes } from "node:crypto";
 
 import type { Request } from "express";
 
-import { errorClassOf } from "../base/errors.js";
+import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
 import { reachBySite } from "../web/cookie-reach.js";
+import { SessionRefusal } from "../web/refusal.js";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 import type { VisitState } from "../web/visit-state.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
@@ -20,7 +21,7 @@ import {
 } from "./session-data.js";
 import { NO_SESSION, type SessionDirectory } from "./session-directory.js";
 import type { Loaded } from "./session-loader.js";
-import { type Done, type Operations, SessionObject } from "./session-object.js";
+import { callBack, type Done, type Operations, SessionObject } from "./session-object.js";
 import { StoredSession } from "./stored-session.js";
 
 /** The properties that express-session adds to a request. */
@@ -180,8 +181,9 @@ export class SessionTracker implements Operations {
   #run(done: Done | undefined, operation: () => Promise<void>): void {
     const finish = (...error: [unknown?]): void => {
       if (this.#lastOperation === running) this.#lastOperation = undefined;
-      // Leave the promise chain, so that an exception in the callback is not swallowed.
-      if (done !== undefined) process.nextTick(done, ...error);
+      if (done === undefined) return;
+      if (error.length === 0) callBack(done);
+      else process.nextTick(done, ...error);
     };
     const running: Promise<void> = Promise.resolve(this.#lastOperation)
       .then(operation)
@@ -194,6 +196,8 @@ export class SessionTracker implements Operations {
           if (done === undefined && this.#state.hasResponded) {
             this.#options.logger?.warn("could not change a session after the response", {
               error: errorClassOf(error),
+              ...(error instanceof SessionRefusal && { cause: error.code }),
+              ...(error instanceof SessionAuthorityError && { cause: error.reason }),
             });
           }
           finish(error);
