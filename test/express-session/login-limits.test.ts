@@ -103,6 +103,7 @@ it("keeps each limit that a repeated call of login does not return", async () =>
 
 it.each([
   { policy: "remember-me" },
+  { policy: "remember-me", idleTimeoutMs: HOUR_MS / 2 },
   { policy: "remember-me", notAfterMs: Date.now() + 9_000 * HOUR_MS },
   { policy: "strong", aal: 2, notAfterMs: Date.now() + HOUR_MS },
 ])("keeps the limits of %o, even if login later returns undefined for them", async (first) => {
@@ -118,7 +119,8 @@ it.each([
 
   const { absoluteExpiresAtMs, ...session } = await stored();
   expect(session).toMatchObject({ state: "active", policy: first.policy, aal: before.aal });
-  expect(absoluteExpiresAtMs).toBeLessThanOrEqual(before.absoluteExpiresAtMs);
+  // A session ends up to one second before its `notAfterMs`, depending on how long its creation took.
+  expect(absoluteExpiresAtMs).toBeLessThanOrEqual(before.absoluteExpiresAtMs + 1_000);
 });
 
 it("gives a new login a new deadline", async () => {

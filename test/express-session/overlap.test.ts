@@ -5,6 +5,7 @@ import type { Request, RequestHandler } from "express";
 import { describe, expect, it, vi } from "vitest";
 
 import { eventually } from "../../fixtures/eventually.js";
+import { connect } from "../web/site.js";
 import { call, changing, openBoth, openShop, pause, renew, userIdOf } from "./shop.js";
 
 /** Starts a request that runs `change` only when the test releases it. */
@@ -222,13 +223,32 @@ describe("a slow request whose session has no subject", () => {
     expect(await stored()).toMatchObject({ state: "active" });
   });
 
-  it("does not replace the cookie of a login", async () => {
-    const { visitor, stored, overlap } = await openSlow({ subject: userIdOf }, renew);
-    await visitor.open("/set?cart=coat");
+  it("notices a password change that has not reached its instance's cache", async () => {
+    const slow = pause();
+    const { authority, clock, visitor, start, stored } = await openShop({}, (app) => {
+      app.get("/slow", slow.handler, changing(renew));
+      app.get(
+        "/rotate",
+        changing((request) => request.coatcheck.rotate({ trigger: "credential-change" })),
+      );
+    });
+    const own = connect(authority.address, clock);
+    await visitor.open("/set?userId=ada");
+    const thief = visitor.copy();
+    thief.instances = [await start({}, own)];
+    const pending = thief.send("/slow");
+    await slow.reached;
+    const cached = await own.validate(thief.token);
+    const validate = own.validate.bind(own);
+    vi.spyOn(own, "validate").mockImplementation(async (token, options) =>
+      options?.versionHint === undefined ? cached : await validate(token, options),
+    );
 
-    expect(await overlap(() => visitor.open("/set?userId=ada"))).toEqual([401, []]);
+    await visitor.open("/rotate");
+    slow.release();
 
-    expect(await stored()).toMatchObject({ subject: "ada", state: "active" });
+    expect((await pending).status).toBe(401);
+    expect(await stored()).toMatchObject({ state: "active" });
   });
 
   it("logs nobody in after its revocation, even without regenerate", async () => {
@@ -244,11 +264,12 @@ describe("a slow request whose session has no subject", () => {
   });
 
   it.each([
-    ["Passport's login", logIn, "/login?username=7&password=right"],
-    ["a regenerate that may be a login", renew, "/renew"],
-  ])("completes %s after its twin, as a double click needs", async (_, change, twin) => {
-    const { visitor, overlap } = await openSlow({}, change);
-    await visitor.open("/set?userId=ada");
+    ["Passport's login", {}, logIn, "/login?username=7&password=right"],
+    ["a regenerate", {}, renew, "/renew"],
+    ["a regenerate with a subject option", { subject: userIdOf }, renew, "/renew"],
+  ])("completes %s after its twin, as a double click needs", async (_, options, change, twin) => {
+    const { visitor, overlap } = await openSlow(options, change);
+    await visitor.open("/set?cart=coat");
 
     expect(await overlap(() => visitor.open(twin))).toEqual([302, [expect.any(String)]]);
   });
@@ -311,6 +332,7 @@ it("logs why a save after the response failed", async () => {
   await eventually(() => warn.mock.calls.length > 0);
   expect(warn).toHaveBeenCalledWith("could not change a session after the response", {
     error: "SessionRefusal",
-    cause: "revoked",
+    // Which one depends on whether the revocation has reached the cache.
+    cause: expect.stringMatching(/^(revoked|not-found)$/) as unknown,
   });
 });

@@ -234,6 +234,25 @@ it("ends a session that is set with an expired cookie", async () => {
   expect(await stored()).toMatchObject({ state: "revoked" });
 });
 
+it("keeps an old session that is set with expires: false", async () => {
+  const { store, visitor, old, at } = await openBoth();
+  const { id } = await visitor.logIn(7);
+
+  await store.set(id, { ...(await store.get(id)), cookie: { expires: false }, cart: "hat" });
+
+  expect(await at(old)).toMatchObject({ user: { id: 7 }, cart: "hat" });
+});
+
+it("finds a moved session after its old secret has been removed", async () => {
+  const { sessions, store, newOptions, visitor, start, current, at } = await openBoth();
+  await visitor.logIn(7);
+  await at(current);
+
+  const { id } = await at(await start({ ...newOptions, secret: "other" }, sessions));
+
+  expect(await store.get(id)).toMatchObject({ passport: { user: 7 } });
+});
+
 it("warns at start-up about an old store that is not wrapped", async () => {
   const { sessions } = await openShop();
   const oldStore = new expressSession.MemoryStore();

@@ -58,16 +58,16 @@ export function inherit(
   const { provider } = previous;
   const maxIdleTimeoutMs = maxIdleMsOf(previous);
   const hasDeadline = (details.notAfterMs ?? details.absoluteTimeoutMs) !== undefined;
-  const inherited: LoginDetails = {
+  const own = Object.entries(details as Record<string, unknown>).filter(
+    ([, value]) => value !== undefined,
+  );
+  return {
     ...(provider && { provider }),
     ...(keepsPolicy && policyOf(previous)),
     ...(notAfterMs !== undefined && !hasDeadline && { notAfterMs }),
     ...(details.idleTimeoutMs === undefined && { maxIdleTimeoutMs }),
+    ...Object.fromEntries(own),
   };
-  const own = Object.entries(details as Record<string, unknown>).filter(
-    ([key, value]) => value !== undefined || !(key in inherited),
-  );
-  return { ...inherited, ...Object.fromEntries(own) };
 }
 
 /**

@@ -38,8 +38,8 @@ export function canTouch(store: OldStore): boolean {
 
 /** Returns the expiry that was written with a record. A `touch` may have extended it since. */
 export function expiryOf({ cookie }: SessionValues): number | undefined {
-  const { expires } = Object(cookie) as { expires?: string | Date | null };
-  const atMs = new Date(expires ?? Number.NaN).getTime();
+  const { expires } = Object(cookie) as { expires?: string | Date | false | null };
+  const atMs = new Date(expires === false ? Number.NaN : (expires ?? Number.NaN)).getTime();
   return Number.isNaN(atMs) ? undefined : atMs;
 }
 

@@ -146,8 +146,9 @@ export class SessionDirectory {
   /** True if an old instance has ended a moved session, which only its next request would notice. */
   async #hasOldLogout(session: Session, id: string, values: SessionValues): Promise<boolean> {
     const { oldStore } = this.own;
-    if (oldStore === undefined || decodeSettings(session.attributes)?.oldId === undefined)
-      return false;
+    // Without the old secret, a moved session goes by its own id, and no longer follows its record.
+    const isMoved = decodeSettings(session.attributes)?.oldId !== undefined;
+    if (oldStore === undefined || !isMoved || id === session.sessionId) return false;
     const options = this.options ?? {};
     const record = await readRecord(oldStore, id);
     if (record === undefined) return !mayHaveExpired(oldStore, session, this.#clock);

@@ -99,13 +99,14 @@ export class SessionEnding {
     const { sessions } = this.#state;
     // A token that a password change has replaced can still revoke its session, so check it first.
     // The hint bypasses the cache, whose lag could let such a token start a new session.
-    const isLogin = reason === "replaced" && session.subject !== "";
-    const hint = isLogin && { versionHint: Number.MAX_SAFE_INTEGER };
+    const isReplacing = reason === "replaced";
+    const hint = isReplacing && { versionHint: Number.MAX_SAFE_INTEGER };
     const checked = await sessions.validate(token, { touch: false, ...hint });
     const isRetired = checked.kind === "invalid" && checked.outcome === "rotated" && !checked.ended;
     // A retired token must not end the session that the browser has continued with a newer one.
-    if (isLogin && (isRetired || checked.kind === "unavailable")) throw this.#state.refuse(checked);
-    if (isRetired && reason === "replaced") return "other";
+    if (isReplacing && isRetired && session.subject === "") return "other";
+    if (isReplacing && (isRetired || checked.kind === "unavailable"))
+      throw this.#state.refuse(checked);
     const why = { reason, initiatingEntity: "user" } as const;
     const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, why));
     if (checked.kind !== "invalid" && found && !alreadyRevoked) return undefined;

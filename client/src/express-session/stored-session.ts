@@ -233,9 +233,8 @@ export class StoredSession {
     const { previous, anonymousLoss } = this.#ending;
     if (anonymousLoss === "revoked") throw new SessionRefusal("revoked");
     if (subject === "") {
-      // Without `subject`, this may be the second of two parallel logins, which must succeed.
-      const mayBeLogin = anonymousLoss === "replaced" && this.#options.subject === undefined;
-      if (anonymousLoss !== undefined && !mayBeLogin) throw new SessionRefusal("revoked");
+      // A replaced session is no obstacle, because the second request of a double click must succeed.
+      if (anonymousLoss === "other") throw new SessionRefusal("revoked");
       await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, { maxIdleMs }) });
       return;
     }
