@@ -264,10 +264,10 @@ describe("a slow request whose session has no subject", () => {
   });
 
   it.each([
-    ["Passport's login", {}, logIn, "/login?username=7&password=right"],
-    ["a regenerate", {}, renew, "/renew"],
-    ["a regenerate with a subject option", { subject: userIdOf }, renew, "/renew"],
-  ])("completes %s after its twin, as a double click needs", async (_, options, change, twin) => {
+    { twin: "/login?username=7&password=right", change: logIn, options: {} },
+    { twin: "/renew", change: renew, options: {} },
+    { twin: "/renew", change: renew, options: { subject: userIdOf } },
+  ])("completes a double click on $twin with $options", async ({ twin, change, options }) => {
     const { visitor, overlap } = await openSlow(options, change);
     await visitor.open("/set?cart=coat");
 

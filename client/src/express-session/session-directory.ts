@@ -4,7 +4,7 @@ import { SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
 import { isSessionId } from "../base/token.js";
 import type { TenantSessions } from "../session-client.js";
-import { CookieLifetime } from "./cookie-lifetime.js";
+import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.js";
 import type { SessionOptions, SessionStoreOptions } from "./options.js";
 import { Reporter } from "./reporter.js";
@@ -90,7 +90,10 @@ export class SessionDirectory {
     // Another user needs another token, which only a response can deliver.
     if (isOtherUser && subject !== "")
       throw new StoreError("Cannot log a user in through the store");
-    if (isOtherUser || (expiryOf(values) ?? Infinity) <= this.#clock.wallMs()) {
+    const expiresAtMs = expiryOf(values);
+    const hasExpired =
+      expiresAtMs !== undefined && msUntil(new Date(expiresAtMs), this.#clock) <= 0;
+    if (isOtherUser || hasExpired) {
       await this.destroy(sessions, id);
       return;
     }
